@@ -69,14 +69,14 @@ func (n *Needs) RequireNothing() { n.none = true }
 
 var errNothingRequired = errors.New("awshttp: the action has required no permission")
 
-// NewAction makes an Action of two functions. In must be a pointer to a structure.
+// NewAction builds an Action from two functions. In must be a pointer to a structure.
 //
 // find applies the defaults, looks up the resources, and requires the permissions (see [Needs]). It changes nothing.
 // Its error is returned only if the permissions required so far are granted, so that an unauthorized caller cannot
 // learn which resources exist. If find succeeds without requiring a permission or calling [Needs.RequireNothing], the
 // action fails, so a forgotten check cannot leave it open to everyone.
 //
-// perform gets what find has found.
+// perform receives the result of find.
 //
 // NewAction is not inlined, because a copy for each action would slow the build down.
 //
@@ -102,7 +102,7 @@ func NewAction[C Call, In, Found, Out any](
 	}
 }
 
-// authorize returns the first denial of what a call needs, or else findErr.
+// authorize returns the first denial among a call's required permissions, or else findErr.
 func authorize(ctx context.Context, call Call, findErr error) error {
 	needs := call.needs()
 	for _, n := range needs.required {

@@ -35,7 +35,7 @@ type Event struct {
 	// The rest is for the audit log. Input and Output may contain secrets.
 	Principal *iam.Principal // the caller; nil or zero if it is not known
 	Message   string         // message of the error
-	Resource  string         // ARN of what the request was about, if the front end knows it
+	Resource  string         // ARN of the resource that the request was about, if the front end knows it
 	Input     Input          // nil if the request was refused before it was decoded
 	Output    []byte         // the response, in XML or JSON; not for S3
 }

@@ -10,8 +10,8 @@ import (
 // Input is a request as its handler got it. Observers never get the raw request, so that they cannot read it in another
 // way than the handler.
 type Input interface {
-	// Members returns the parameters in a new map. A value is a map[string]any, an []any, nil for an absent member, or
-	// a scalar that encoding/json can encode.
+	// Members returns the parameters in a new map. A value is a map[string]any, an []any, nil for an absent field, or a
+	// scalar that encoding/json can encode.
 	Members() map[string]any
 }
 
@@ -24,7 +24,7 @@ func (s Struct) Members() map[string]any {
 	return members
 }
 
-// Hidden is what observers get in place of a secret.
+// Hidden is the placeholder that observers see instead of a secret.
 const Hidden = "HIDDEN_DUE_TO_SECURITY_REASONS"
 
 // Plain converts a structure of an API model to maps, lists and scalars. Members have the names of their fields, and

@@ -25,7 +25,7 @@ type Caller struct {
 	Secrets Redactor
 }
 
-// Redactor knows secrets that may be anywhere in a request. The Facts of a request's principal implement Redactor.
+// Redactor hides secrets that may be anywhere in a request. The Facts of a request's principal implement Redactor.
 type Redactor interface {
 	// Redact returns a text without the secrets.
 	Redact(text string) string

@@ -17,7 +17,7 @@ const readinessAge = 250 * time.Millisecond
 
 // WithReadiness returns a handler that responds to GET and HEAD of ReadinessPath with 200 or 503, and passes all other
 // requests to next. The response needs no signature, and so gives no reasons. namesBucket reports whether a host name
-// is that of a bucket, where the path is the key of an object. The handler also serves MinIO's health paths.
+// belongs to a bucket, where the path is the key of an object. The handler also serves MinIO's health paths.
 func WithReadiness(next fiber.Handler, namesBucket func(host string) bool, ready func() bool) fiber.Handler {
 	var mu lock.Mutex
 	var isReady bool
@@ -52,5 +52,5 @@ func WithReadiness(next fiber.Handler, namesBucket func(host string) bool, ready
 	}
 }
 
-// chunked is what fasthttp gives as the length of a body in chunks.
+// chunked is the content length that fasthttp reports for a chunked body.
 const chunked = -1

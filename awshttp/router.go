@@ -154,7 +154,7 @@ func (r *Router) routeGuest(fctx *fasthttp.RequestCtx, s Service) (refusal strin
 	return refusal
 }
 
-// pass gives a request to its service, unless it comes from a guest that has no way to that service.
+// pass dispatches a request to its service, unless it comes from a guest that has no route to that service.
 func (r *Router) pass(fctx *fasthttp.RequestCtx, s Service, body []byte, incomplete bool) {
 	if refusal := r.routeGuest(fctx, s); refusal != "" {
 		s.Forbid(fctx, refusal)

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// Config holds what the front end of every service needs.
+// Config holds the dependencies common to all service front ends.
 type Config struct {
 	IAM          *iam.Service
 	Region       string       // region of this server
@@ -37,7 +37,7 @@ type Route struct {
 	Paths       []string // paths that belong to the service, with everything below them: "/services/compute"
 	// UnsignedPaths are like Paths, except on the host name of a bucket, where they are keys of objects.
 	UnsignedPaths []string
-	Target        string // JSON protocol: what the header X-Amz-Target has before the action: "TrentService"
+	Target        string // JSON protocol: the X-Amz-Target prefix, such as "TrentService"
 	Version       string // Query protocol: the value of the parameter Version: "2010-05-08"
 
 	// Links are actions of the Query protocol that may come in a URL without a version.
@@ -70,9 +70,9 @@ type S3 interface {
 	Handle(fctx *fasthttp.RequestCtx)
 	// Expect returns the status for the headers of a request that waits for "100 Continue".
 	Expect(fctx *fasthttp.RequestCtx) int
-	// Website reports whether a host name is that of a bucket's website.
+	// Website reports whether a host name belongs to a bucket's website.
 	Website(host string) bool
-	// NamesBucket reports whether a host name is that of a bucket or of its website.
+	// NamesBucket reports whether a host name belongs to a bucket or to its website.
 	NamesBucket(host string) bool
 	// Unavailable writes S3's error with the status 503.
 	Unavailable(fctx *fasthttp.RequestCtx, message string)

@@ -35,10 +35,10 @@ type Action = awshttp.Action[*Request]
 //	secret       as the last constraint: the audit log does not get the value
 //
 // A zero value counts as absent; a pointer tells the two apart. Without max, a string or a blob may have query.MaxText
-// characters or bytes, and a list query.MaxList members. All keys and values of a map together may have query.MaxText
+// characters or bytes, and a list query.MaxList fields. All keys and values of a map together may have query.MaxText
 // bytes.
 //
-// In the REST protocol, the tag "in" says where a member is that is not in the JSON body:
+// In the REST protocol, the tag "in" says where a field is that is not in the JSON body:
 //
 //	path=N       the part of the path after its Nth slash
 //	rest=N       all of the path after its Nth slash
@@ -51,7 +51,7 @@ func Do[In, Found, Out any](
 	return awshttp.NewAction(find, perform)
 }
 
-// OnAccount is the first function of an action for which policies have no resource.
+// OnAccount is the first function of an action without resource-level permissions.
 func OnAccount[In any](_ context.Context, r *Request, _ In) (*Request, error) {
 	r.Require(iam.Request{})
 	return r, nil
@@ -105,7 +105,7 @@ func (r *Request) DecodeInput(in any) error {
 	return nil
 }
 
-// decodeJSON decodes a body that has only members of in. invalid is the exception for any other member.
+// decodeJSON decodes a body that has only fields of in. invalid is the exception for any other field.
 func decodeJSON(body string, in any, invalid errs.Reason) error {
 	d := json.NewDecoder(strings.NewReader(body))
 	d.DisallowUnknownFields()
@@ -113,7 +113,7 @@ func decodeJSON(body string, in any, invalid errs.Reason) error {
 	if refusal == nil && strings.Trim(body[d.InputOffset():], " \t\r\n") == "" {
 		return nil
 	}
-	// Only a decoder that allows unknown members can tell them from other faults.
+	// Only a decoder that allows unknown fields can tell them from other errors.
 	err := json.Unmarshal([]byte(body), in)
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return errs.New(errs.Invalid, "SerializationException", "The value at '%s' has the wrong type.",

@@ -30,7 +30,7 @@ type Compatible struct {
 	// The rest is for the Query protocol of SQS.
 	Namespace  string // XML namespace of responses, if it does not follow from the signing name
 	Flat       Flattening
-	PathMember string // the member whose default is the path of the request
+	PathMember string // the field whose default is the path of the request
 }
 
 type protocol uint8
@@ -82,7 +82,7 @@ func (r *Request) inflate() error {
 	return nil
 }
 
-// toQuery gives x the code and the status that it has in the protocols of XML, and returns whose fault it is.
+// toQuery sets x's code and status for the XML protocols, and returns whether the sender or the receiver is at fault.
 func (x *exception) toQuery() (fault string) {
 	switch x.code {
 	case string(AccessDenied), string(iam.AccessDenied):
@@ -145,7 +145,7 @@ func (r *Request) encode(out any) ([]byte, error) {
 	return json.Marshal(out)
 }
 
-// decode sets the structure that in points to. invalid is the exception for a member that the structure lacks.
+// decode sets the structure that in points to. invalid is the exception for a field that the structure lacks.
 func (r *Request) decode(in any, invalid errs.Reason) error {
 	if r.protocol == queryProtocol { // the parser has limited the number of parameters
 		return r.decodeForm(in, invalid)

@@ -23,13 +23,14 @@ const AccessDenied errs.Reason = "AccessDeniedException"
 type exception struct {
 	status        int
 	code, message string
-	detail        map[string]string // further members
+	detail        map[string]string // further fields
 	cause         error             // for the log
 }
 
 func (x *exception) Error() string { return x.code + ": " + x.message }
 
-// write gives x the service's form: it sets the status of x and the header of the response, and returns the body.
+// write encodes x in the service's format: it sets the status of x and the header of the response, and returns the
+// body.
 func (s *Server) write(fctx *fasthttp.RequestCtx, id string, x *exception) []byte {
 	if s.api.Namespace != "" {
 		return s.writeXML(id, x)

@@ -15,7 +15,7 @@ import (
 )
 
 // Flattening describes a Query protocol whose lists and maps have no element of their own. It returns the name of the
-// items of a member, and for a map the name of their keys. It is nil for the usual form.
+// items of a field, and for a map the name of their keys. It is nil for the usual form.
 type Flattening func(member reflect.StructField) (item, key string)
 
 func (flat Flattening) applies(t reflect.Type) bool {
@@ -93,7 +93,7 @@ func (flat Flattening) decodeItems(d *query.Decoder, n *query.Node, f reflect.St
 		return value
 	}
 	name, key := flat(f)
-	d.Struct(n, f.Name) // some clients send an empty list under the name of the member
+	d.Struct(n, f.Name) // some clients send an empty list under the name of the field
 	for _, item := range d.FlatList(n, name) {
 		if f.Type.Kind() == reflect.Slice {
 			member.Set(reflect.Append(member, decode(item.Place())))

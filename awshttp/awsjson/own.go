@@ -18,8 +18,8 @@ type Message struct {
 	Body  string
 }
 
-// Untyped makes an Action of a function that decodes the request itself. The function returns what it has decoded, for
-// the audit log. A nil output gives the status 204.
+// Untyped builds an Action from a function that decodes the request itself. The function returns what it has decoded,
+// for the audit log. A nil output gives the status 204.
 //
 // What the function commits does not count toward the budget of the caller's account. Its context is cancelled when the
 // server stops.
@@ -38,7 +38,7 @@ func Untyped(f func(context.Context, *Request, Message) (out any, in awshttp.Inp
 	}
 }
 
-// GiveUpTurn lets other calls of the account be worked on while this call waits for background work.
+// GiveUpTurn releases the account's concurrency slot while this call waits for background work.
 func (r *Request) GiveUpTurn() { httpd.GiveUpTurn(r.fctx) }
 
 // Exception returns an error that becomes a response as it is. cause, which may be nil, is for the log.

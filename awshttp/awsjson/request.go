@@ -40,7 +40,7 @@ type Request struct {
 	routed   bool // the method and the path name the action
 	signed   func(header string) bool
 	input    awshttp.Input
-	resource string // ARN of what the request was allowed to act on
+	resource string // ARN of the resource that the request was allowed to act on
 
 	protocol   protocol
 	compressed bool        // body has yet to be decompressed
@@ -97,8 +97,8 @@ func (r *Request) Unpark(ctx context.Context) bool {
 		!httpd.ClientOf(r.fctx).HasLeft()
 }
 
-// Authorize returns AccessDeniedException unless the caller may do what q asks. The action of q is by default that of
-// the request, and its resource "*".
+// Authorize returns AccessDeniedException unless the caller may perform q. The action defaults to the request's action,
+// and the resource to "*".
 func (r *Request) Authorize(ctx context.Context, q iam.Request) error {
 	q.Principal, q.Action, q.Resource = r.Who, cmp.Or(q.Action, r.Action), cmp.Or(q.Resource, "*")
 	err := r.server.cfg.IAM.Authorize(ctx, q)
@@ -134,13 +134,13 @@ func (t *Time) UnmarshalJSON(data []byte) error {
 func (t *Time) setSeconds(seconds float64) error {
 	const year10000 = 253402300800
 	if math.Abs(seconds) >= year10000 {
-		return &json.UnmarshalTypeError{Value: "number", Type: reflect.TypeFor[Time]()} // the decoder adds the member
+		return &json.UnmarshalTypeError{Value: "number", Type: reflect.TypeFor[Time]()} // the decoder adds the field
 	}
 	t.Time = time.UnixMilli(int64(math.Round(seconds * 1e3))).UTC()
 	return nil
 }
 
-// Seconds returns t without the fraction of a second, as a member of an output.
+// Seconds returns t without the fraction of a second, as a field of an output.
 func Seconds(t time.Time) *Time { return &Time{t.Truncate(time.Second)} }
 
 // None is the input or the output of an action that has none.

@@ -51,7 +51,7 @@ func (r *Reply) write(fctx *fasthttp.RequestCtx) {
 }
 
 // decodeLocated sets the fields of the structure in that have the tag "in". It returns the name of the first field that
-// is invalid, and what its member must do.
+// is invalid, and the constraint that it violates.
 func (r *Request) decodeLocated(in reflect.Value) (name, must string) {
 	for f, member := range in.Fields() {
 		var values []string
@@ -90,8 +90,8 @@ func (r *Request) decodeLocated(in reflect.Value) (name, must string) {
 	return "", ""
 }
 
-// setText sets a member from the values of a parameter, or returns what the member must do. An empty value counts as
-// absent, except in a list.
+// setText sets a field from the values of a parameter, or returns the constraint that they violate. An empty value
+// counts as absent, except in a list.
 func setText(member reflect.Value, values []string) (must string) {
 	if list, ok := member.Addr().Interface().(*[]string); ok && values != nil {
 		*list = values

@@ -38,10 +38,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/budget"
 )
 
-// Model is what AWS's API model says about a service.
+// Model holds a service's metadata from AWS's API model.
 type Model struct {
 	SigningName string // also the prefix of the service's actions in policies: "kms"
-	Target      string // what X-Amz-Target has before the action: "TrentService"; empty in the REST protocol
+	Target      string // the X-Amz-Target prefix, such as "TrentService"; empty in the REST protocol
 	Operations  map[string]Operation
 	Status      map[errs.Reason]int // REST protocol: the statuses of the exceptions that do not have 400
 }
@@ -61,7 +61,7 @@ type API struct {
 	Model
 	PolicyName string            // the prefix of the actions in policies, if it is not the signing name
 	Invalid    string            // exception for input that violates a constraint; "" means ValidationException
-	Message    string            // the member of an exception with its text; "" means "message"
+	Message    string            // name of an exception's message field; "" means "message"
 	Paths      []string          // paths of requests without a signature; see awshttp.Route.UnsignedPaths
 	Actions    map[string]Action // one for each of the model's Operations
 	Tagging    awshttp.Tagging
@@ -69,7 +69,7 @@ type API struct {
 	Gzip       bool // requests may be compressed, as those of a Compatible service may
 
 	// Own is set for a REST service that AWS does not have, and is its name in events. Its responses are plain JSON,
-	// and its errors have the members "code" and "message".
+	// and its errors have the fields "code" and "message".
 	Own string
 	// Namespace is set for a service of the REST XML protocol. Such a service is global at AWS, so it always takes
 	// signatures for us-east-1. It also takes Version 3 signatures.
@@ -83,13 +83,13 @@ type Server struct {
 	cfg  awshttp.Config
 	api  API
 	auth *queryauth.Authenticator
-	// formAuth is for the Query protocol, where SigV2 covers all parameters.
+	// formAuth authenticates the Query protocol, where SigV2 covers all parameters.
 	formAuth *queryauth.Authenticator
-	// globalAuth is for us-east-1.
+	// globalAuth authenticates requests signed for us-east-1.
 	globalAuth *queryauth.Authenticator
 }
 
-// New returns the server of a service. It returns an error if the actions are not those of the model.
+// New returns the server of a service. It returns an error if the actions do not match the model.
 func New(c awshttp.Config, api API) (*Server, error) {
 	have, want := slices.Sorted(maps.Keys(api.Actions)), slices.Sorted(maps.Keys(api.Operations))
 	if !slices.Equal(have, want) {

@@ -9,7 +9,7 @@ import (
 // maxMembers is more than any action allows in a list.
 const maxMembers = 10 * query.MaxList
 
-// What decoding takes from the request's iam.Budget. The largest valid request, PutMetricData, needs most of it.
+// Decoding costs, charged to the request's iam.Budget. The largest valid request, PutMetricData, needs most of it.
 const (
 	stepsOfValue     = 8
 	stepsOfContainer = 100 // a list, a map or a structure

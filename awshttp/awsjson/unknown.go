@@ -18,7 +18,7 @@ func unsupportedError(invalid errs.Reason, names []string) error {
 	return errs.New(errs.Invalid, invalid, "This server does not support the %s %s.", what, strings.Join(names, ", "))
 }
 
-// appendUnknown appends the names of the members that a decoded value has and its type lacks. The decoders of JSON and
+// appendUnknown appends the names of the fields that a decoded value has and its type lacks. The decoders of JSON and
 // CBOR stop at the first. same compares names as the decoder does.
 func appendUnknown(names []string, value any, t reflect.Type, same func(a, b string) bool) []string {
 	switch t.Kind() {

@@ -88,7 +88,7 @@ func decodeElement(d *xml.Decoder, v reflect.Value, item string, invalid errs.Re
 	return json.Unmarshal(text, v.Addr().Interface()) // a number or a boolean
 }
 
-// encodeXML returns a response body of the REST XML protocol, and sets the members that are headers.
+// encodeXML returns a response body of the REST XML protocol, and sets the fields that are headers.
 func (r *Request) encodeXML(out any) []byte {
 	v, w := reflect.ValueOf(out).Elem(), queryxml.NewWriter(nil)
 	for f, member := range v.Fields() {

@@ -23,7 +23,7 @@ var openEnums = map[string]bool{
 	"SpotAllocationStrategy":          true,
 }
 
-// checkedByHandler are members for which handlers return other errors than MissingParameter or InvalidParameterValue if
+// checkedByHandler are fields for which handlers return other errors than MissingParameter or InvalidParameterValue if
 // they are missing or have an invalid length.
 var checkedByHandler = map[string]bool{
 	"RebootInstancesRequest.InstanceIds": true, "StartInstancesRequest.InstanceIds": true,
@@ -32,13 +32,13 @@ var checkedByHandler = map[string]bool{
 	"RegisterImageRequest.Name": true,
 }
 
-// longStrings are members of EC2's requests that may be longer than query.MaxText, although the model does not say so.
+// longStrings are fields of EC2's requests that may be longer than query.MaxText, although the model does not say so.
 var longStrings = map[string]bool{"UserData": true, "PresignedUrl": true, "ModifyInstanceAttributeRequest.Value": true}
 
 // anyCase are enumerations whose values EC2 accepts in upper and lower case.
 var anyCase = map[string]bool{"RuleAction": true}
 
-// generator knows which shapes are needed, and for which purpose.
+// generator tracks which shapes are needed, and for which purpose.
 type generator struct {
 	*apiModel
 	built       []string
@@ -93,7 +93,7 @@ func newGenerator(m *apiModel, built, unsupported []string) (*generator, error) 
 	return g, nil
 }
 
-// unread reports whether no handler uses a member of a request.
+// unread reports whether no handler uses a field of a request.
 func (g *generator) unread(name string, m *member) bool {
 	_, ok := g.unsupported[name+"."+m.name]
 	return ok
@@ -118,7 +118,7 @@ func (g *generator) reach(name string, set map[string]bool, request bool) {
 	}
 }
 
-// goType returns the Go type of a member. Lists are slices of values. All other types are pointers, so that nil means a
+// goType returns the Go type of a field. Lists are slices of values. All other types are pointers, so that nil means a
 // missing value.
 func (g *generator) goType(name string) string {
 	s := g.Shapes[name]
@@ -163,7 +163,7 @@ func (g *generator) types(want func(string) bool) string {
 	return withImports(b.String(), "time")
 }
 
-// withImports adds the import declaration for those of pkgs that body uses.
+// withImports adds the import declaration for the packages in pkgs that body uses.
 func withImports(body string, pkgs ...string) string {
 	var b strings.Builder
 	b.WriteString("import (\n")

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// inputs generates what a caller of awshttp.Router.Invoke needs to build requests by reflection.
+// inputs generates the type table that a caller of awshttp.Router.Invoke needs to build requests by reflection.
 func (g *generator) inputs() string {
 	var b strings.Builder
 	b.WriteString(`// Inputs returns a nil pointer to the request of each action. The other results are by "Structure.Member": the

@@ -15,7 +15,7 @@ const (
 
 // jsonTypes generates the structures of a JSON service, with the tags that awsjson.Do checks. Members that the REST
 // protocol puts outside of a response's JSON body are omitted. Each line of overrides is "Structure.Member
-// CONSTRAINTS", and replaces the constraints of the model; the member has none if the line ends after its name.
+// CONSTRAINTS", and replaces the constraints of the model; the field has none if the line ends after its name.
 func (g *generator) jsonTypes(overrides []string) (string, error) {
 	replaced := map[string]string{}
 	for _, line := range overrides {
@@ -58,7 +58,7 @@ func (g *generator) jsonTypes(overrides []string) (string, error) {
 	return withImports(b.String(), awsjsonPackage), nil
 }
 
-// location returns where the REST protocol puts a member of a request, in the syntax of awsjson.Do.
+// location returns where the REST protocol puts a field of a request, in the syntax of awsjson.Do.
 func (g *generator) location(structure string, m *member) string {
 	switch m.Location {
 	case "querystring":
@@ -80,8 +80,7 @@ func (g *generator) location(structure string, m *member) string {
 	return "body"
 }
 
-// jsonType returns the Go type of a member of a structure. In a request, a string that cannot be empty is not a
-// pointer.
+// jsonType returns the Go type of a field of a structure. In a request, a string that cannot be empty is not a pointer.
 func (g *generator) jsonType(structure string, m *member) string {
 	s := g.Shapes[m.Shape]
 	switch {
@@ -97,7 +96,7 @@ func (g *generator) jsonType(structure string, m *member) string {
 	return g.goType(m.Shape)
 }
 
-// jsonConstraints returns the constraints of a member of s, in the syntax of awsjson.Do.
+// jsonConstraints returns the constraints of a field of s, in the syntax of awsjson.Do.
 func (g *generator) jsonConstraints(s *shape, m *member) string {
 	var all []string
 	if s.requires(m.name) {

@@ -7,7 +7,7 @@
 // The directory has actions.txt, unsupported.txt and SERVICE.json, which is the model of botocore (Apache-2.0) without
 // the documentation. -update downloads the newest model and prints what has changed; see
 // docs/explanation/ec2-add-an-action.md. A JSON service may also have constraints.txt, which replaces the model's
-// constraints of members.
+// constraints of fields.
 package main
 
 import (

@@ -66,13 +66,13 @@ type shape struct {
 	Pattern         string   `json:"pattern,omitempty"`
 	TimestampFormat string   `json:"timestampFormat,omitempty"`
 	Sensitive       bool     `json:"sensitive,omitempty"`
-	Payload         string   `json:"payload,omitempty"` // the member that is the whole body
+	Payload         string   `json:"payload,omitempty"` // the field that is the whole body
 	Error           struct {
 		Status int `json:"httpStatusCode"`
 	} `json:"error,omitzero"`
 }
 
-// members are the members of a structure in the order of the model.
+// members are the fields of a structure in the order of the model.
 type members []member
 
 type member struct {
@@ -81,7 +81,7 @@ type member struct {
 	doc string // only set in the model from AWS
 }
 
-// UnmarshalJSON reads the members of a JSON object and keeps their order.
+// UnmarshalJSON reads the fields of a JSON object and keeps their order.
 func (m *members) UnmarshalJSON(data []byte) error {
 	d := json.NewDecoder(bytes.NewReader(data))
 	if _, err := d.Token(); err != nil {
@@ -108,7 +108,7 @@ func (m *members) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// MarshalJSON writes the members in their order.
+// MarshalJSON writes the fields in their order.
 func (m members) MarshalJSON() ([]byte, error) {
 	b := []byte{'{'}
 	for i := range m {
@@ -174,7 +174,7 @@ func sortedKeys[T any](m map[string]T) []string { return slices.Sorted(maps.Keys
 
 func (s *shape) requires(name string) bool { return slices.Contains(s.Required, name) }
 
-// queryName returns the name of the parameter for a member: its queryName, or its locationName with a capital first
+// queryName returns the name of the parameter for a field: its queryName, or its locationName with a capital first
 // letter, or its own name.
 func (m *member) queryName() string {
 	if m.QueryName != "" {
@@ -186,7 +186,7 @@ func (m *member) queryName() string {
 	return m.name
 }
 
-// element returns the name of the XML element for a member.
+// element returns the name of the XML element for a field.
 func (m *member) element() string {
 	if m.LocationName != "" {
 		return m.LocationName

@@ -40,7 +40,7 @@ func NewClients(conns int, memory int64, shared []netip.Prefix) *Clients {
 	}
 }
 
-// Behind names the trusted proxies, and returns c. Their requests have the [Origin] that their headers name, and count
+// Behind sets the trusted proxies, and returns c. Their requests have the [Origin] that their headers name, and count
 // towards the limits of that address. Call Behind before a server uses c.
 func (c *Clients) Behind(proxies []netip.Prefix) *Clients {
 	c.proxies = proxies
@@ -125,8 +125,8 @@ func (c *conn) beginCall(account string, kind throttle.Kind) bool {
 	return admitted
 }
 
-// GiveUpTurn lets another call of the request's account be worked on, while the request waits for background work.
-// From then on the request does not count for [Stalls], so a long poll must call GiveUpTurn.
+// GiveUpTurn releases the account's concurrency slot, while the request waits for background work. From then on the
+// request does not count for [Stalls], so a long poll must call GiveUpTurn.
 func GiveUpTurn(ctx *fasthttp.RequestCtx) {
 	if c := connOf(ctx); c != nil {
 		c.call.Pause()

@@ -16,7 +16,7 @@ type records [gatherLen + maxRecord]byte
 
 // Coalesce calls send, which writes a response body of size bytes. Meanwhile the connection holds back short packets,
 // and gathers TLS records: otherwise each record would take a system call, and each call would end in a short packet.
-// All that was written is on its way when Coalesce returns. The error is that of the connection.
+// All that was written has been sent when Coalesce returns. The error is that of the connection.
 func Coalesce(ctx *fasthttp.RequestCtx, size int64, send func()) error {
 	c := connOf(ctx)
 	if c == nil || size < minCoalesced {

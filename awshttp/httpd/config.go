@@ -25,7 +25,7 @@ type Config struct {
 	// Broken writes the response to a request that could not be read or parsed.
 	Broken func(*fasthttp.RequestCtx, Fault)
 
-	// Clients limits what each address can use. Nil means one with MaxConns and DefaultMemory.
+	// Clients limits resource use per client address. Nil means one with MaxConns and DefaultMemory.
 	Clients *Clients
 
 	// Busy is the complete response, with its status line, that is sent on a connection that exceeds the limit, before
@@ -126,7 +126,7 @@ const (
 func serverTLS(c *tls.Config) *tls.Config {
 	c = c.Clone()
 	c.NextProtos = append([]string{"http/1.1"}, slices.DeleteFunc(slices.Clone(c.NextProtos), func(p string) bool {
-		return p != "acme-tls/1" // has only a handshake, for the challenge of RFC 8737
+		return p != "acme-tls/1" // this protocol is only a handshake, for the RFC 8737 challenge
 	})...)
 	return c
 }

@@ -49,7 +49,7 @@ type conn struct {
 	sinceMove            int       // bytes of the body since readLimit was last extended
 	bodyEnd              time.Time // deadline for the whole body; zero means none
 
-	gathered []byte // what was written and not sent; nil outside Coalesce
+	gathered []byte // buffered, unsent data; nil outside Coalesce
 
 	unread atomic.Bool // the client may still be sending, so read and drop some input before closing
 	closed atomic.Bool
@@ -96,7 +96,7 @@ func (c *conn) armRead(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-// startBody sets the deadlines for a body instead of those for a header.
+// startBody switches from the header deadlines to the body deadlines.
 func (c *conn) startBody() {
 	c.inBody = true
 	c.moved()
@@ -140,7 +140,7 @@ func (c *conn) hold(n int64) bool {
 	return true
 }
 
-// countTo counts the connection of a proxy to a client. It returns false if the client has too many connections, or if
+// countTo attributes a proxy's connection to a client. It returns false if the client has too many connections, or if
 // the connection is closed.
 func (c *conn) countTo(client netip.Addr) bool {
 	if client == c.client { // only this goroutine changes c.client
@@ -156,7 +156,7 @@ func (c *conn) countTo(client netip.Addr) bool {
 	return true
 }
 
-// leave gives back all that is counted for a closed connection.
+// leave releases everything that was charged for a closed connection.
 func (c *conn) leave() {
 	c.counted.Lock()
 	defer c.counted.Unlock()

@@ -101,11 +101,12 @@ func (o Origin) EndpointPolicy() *iam.EndpointPolicy {
 	return cmp.Or(guest.Policy, new(iam.EndpointPolicy)) // this allows nothing
 }
 
-// NeedsTLS ends the message for a request that is refused because its origin is Exposed.
+// NeedsTLS is appended to the message for a request that is refused because its origin is Exposed.
 const NeedsTLS = "needs TLS when it comes from another machine. Use https, a proxy of --trusted-proxy that does, " +
 	"or a server with --trust-plain-http."
 
-// RefuseIfExposed returns an error of kind Denied if the origin is Exposed. what begins the message.
+// RefuseIfExposed returns an error of kind Denied if the origin is Exposed. The argument what is the start of the
+// message.
 func (o Origin) RefuseIfExposed(what string) error {
 	if o.Exposed {
 		return errs.New(errs.Denied, iam.AccessDenied, "%s %s", what, NeedsTLS)

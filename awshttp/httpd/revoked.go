@@ -34,7 +34,7 @@ func (s *signer) get() iam.Live {
 	return s.live
 }
 
-// Follow names the credentials of a request whose body or response may take long. See [Server.CutRevoked].
+// Follow registers the credentials of a request whose body or response may take long. See [Server.CutRevoked].
 func Follow(ctx *fasthttp.RequestCtx, live iam.Live) {
 	if c := connOf(ctx); c != nil {
 		c.signer.set(live)

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Constraint is what the API model requires of a value.
+// Constraint holds the API model's constraints on a value.
 type Constraint struct {
 	Type      string
 	Min, Max  int  // value of an integer; length of a string or a list
@@ -44,7 +44,7 @@ func (d *Decoder) Check(n *Node, name string, required bool, c *Constraint) {
 	size, what := utf8.RuneCountInString(kid.value), "length"
 	switch c.Type {
 	case "integer":
-		size, _ = strconv.Atoi(kid.value) // Int reports what is no number
+		size, _ = strconv.Atoi(kid.value) // Int reports non-numeric values
 		what = "value"
 	case "list":
 		members := d.List(n, name)

@@ -23,7 +23,7 @@ type Decoder struct {
 	form    *Form
 	err     *queryerr.Error
 	long    *queryerr.Error // about a list that is too long to be read
-	broken  []string        // what Check has found
+	broken  []string        // violations that Check has found
 	refused []string        // a sentence for each parameter that is not supported
 	input   Input
 }
@@ -61,7 +61,7 @@ func (d *Decoder) Err() error {
 	return nil
 }
 
-// MaxNamed is how many faults of one kind an error names.
+// MaxNamed limits the violations of one kind that an error lists.
 const MaxNamed = 20
 
 // Unread returns the names of up to MaxNamed parameters that were not read.

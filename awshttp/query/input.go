@@ -53,7 +53,7 @@ func (in Input) Tags(list string, yield func(key, value string)) {
 	}
 }
 
-// Names returns the names of the request's own members: the first parts of the parameters' names, each once.
+// Names returns the names of the request's top-level fields: the first parts of the parameters' names, each once.
 func (in Input) Names() []string {
 	names := make([]string, len(in.params))
 	for i, p := range in.params {

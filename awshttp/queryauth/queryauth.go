@@ -182,8 +182,8 @@ func fields(raw string) []sigv4.Field {
 	return list
 }
 
-// Why returns the end of AWS's message for a refusal by core/identity/iam. It says whether a policy denies the action
-// or none allows it.
+// Why returns the suffix of AWS's access denied message for a denial from core/identity/iam. It says whether a policy
+// denies the action or none allows it.
 func Why(err error, action string) string {
 	return cmp.Or(iam.DenialOf(err), &iam.Denial{Action: action, By: "identity-based policy"}).ForCaller().Why()
 }

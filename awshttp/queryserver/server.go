@@ -48,7 +48,7 @@ type Service struct {
 	HideValues bool // see query.Decoder
 
 	Namespace string // XML namespace of responses; "" means the form that IAM has
-	// BadRequest gives the caller's faults the status 400 instead of IAM's 404 and 409, and invalid parameters the code
+	// BadRequest gives client errors the status 400 instead of IAM's 404 and 409, and invalid parameters the code
 	// ValidationError instead of InvalidInput.
 	BadRequest bool
 
@@ -56,7 +56,7 @@ type Service struct {
 	Links []string
 	// Files returns public documents by their paths.
 	Files map[string]func(context.Context) ([]byte, error)
-	// Put takes the PUTs below Paths, as the action Put. Nothing but the path authenticates them.
+	// Put handles PUT requests below Paths, as the action Put. Nothing but the path authenticates them.
 	Put func(ctx context.Context, path, body string) error
 	// Identify authenticates the requests whose header Authorization has the Scheme. It gets the rest of the header.
 	Scheme   string
@@ -247,7 +247,7 @@ func (r *exchange) onPanic(failed func(error)) {
 	}
 }
 
-// accept makes a form that of the request, and reports whether the service has its action.
+// accept attaches a parsed form to the request, and reports whether the service has its action.
 func (r *exchange) accept(form *query.Form) bool {
 	r.Version, r.form, r.decoder = form.Version, form, query.NewDecoder(form)
 	r.decoder.HideValues = r.service.HideValues

@@ -11,8 +11,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
-// MaxBuffered is how many calls of an account may build or send a response from memory at once. Further calls wait.
-// The account's root has as many of its own, so that no user can keep the root from revoking that user's keys.
+// MaxBuffered is how many calls of an account may build or send a response from memory at once. Further calls wait. The
+// account's root has a separate allowance of the same size, so that no user can keep the root from revoking that user's
+// keys.
 const MaxBuffered = 32
 
 // SmallResponse is the size up to which a complete response no longer counts for MaxBuffered, like the buffers of its
@@ -23,7 +24,7 @@ const SmallResponse = 64 << 10
 const LargeResponse = 1 << 20
 
 // MaxResponseBytes is how many bytes the large responses of an account may take at once. As with MaxBuffered, the root
-// has as many of its own.
+// has a separate allowance of the same size.
 const MaxResponseBytes = 24 << 20
 
 // How long a call waits at most. Waiting slows a client down at no cost to the server, whereas a client that is refused

@@ -22,7 +22,8 @@ const (
 	// memory is the number of intervals for which a call makes its account a competitor, and for which slot limits stay
 	// in effect after the last call has waited.
 	memory = int64(5 * time.Second / interval)
-	// extraTurns is how many more slots an account has that asks for less than a quarter of what the busiest one does.
+	// extraTurns is the number of extra slots for an account whose demand is less than a quarter of the busiest
+	// account's.
 	extraTurns = 8
 	// outsideTurn is about how long the server works on a call outside of its slot: on the socket, the header and the
 	// signature. Without it, a flood of the cheapest calls would seem to ask for little.
@@ -44,7 +45,7 @@ type Limits struct {
 type Config struct {
 	// Limits is called for each call, so it must be fast. nil means that no account has hard limits.
 	Limits func(account string) Limits
-	// Load returns the load since its last call, where 1 and more means saturated. nil measures the processors.
+	// Load returns the load since its last call, where 1 and more means saturated. nil measures the CPUs.
 	Load func() float64
 }
 
@@ -156,7 +157,7 @@ func (g *Gate) Run(ctx context.Context) {
 	}
 }
 
-// adjust ends an interval, and reports whether any account is active.
+// adjust recomputes the slots at the end of an interval, and reports whether any account is active.
 func (g *Gate) adjust() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// saturatedUse is the part of its processors that the process uses when it is saturated.
+	// saturatedUse is the CPU utilization at which the process counts as saturated.
 	saturatedUse = 0.8
 	// sampledGoroutines is the number of scheduling decisions of which the Go runtime times one.
 	sampledGoroutines = 8
@@ -51,7 +51,7 @@ func (p *processors) load() float64 {
 		return 0
 	}
 	used, queued := (busy-p.busy)/available, (ready-p.ready)/available
-	if now.Sub(p.at) > time.Second { // the average is that of an earlier competition
+	if now.Sub(p.at) > time.Second { // the average is stale, from an earlier period of contention
 		p.queued = queued
 	}
 	p.at, p.busy, p.ready = now, busy, ready

@@ -40,7 +40,7 @@ func (s *Pool[User]) Give(u User, n int64) {
 	s.subtract(u, n)
 }
 
-// Move counts n units to another user. It returns false, and changes nothing, if that exceeds the limit of to.
+// Move transfers n units to another user. It returns false, and changes nothing, if that exceeds the limit of to.
 func (s *Pool[User]) Move(from, to User, n int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
