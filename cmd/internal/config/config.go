@@ -115,13 +115,13 @@ type Config struct {
 	EncryptOverlay bool          // packets of instances are encrypted between hosts
 	InstanceDir    string        // for disks and cached images; "" means a directory in the first data directory
 	InstanceTypes  string        // file with instance types in addition to the built-in ones
-	VCPUOvercommit float64       // vCPUs that instances may have, per processor of the host
+	VCPUOvercommit float64       // vCPUs that instances may have, per CPU of the host
 	HostMemory     int64         // memory for instances in bytes; 0 means the host's, less a reserve
 	Quotas         []string      // other quotas per account, NAME=NUMBER
 	TerminatedFor  time.Duration // how long terminated instances stay visible
 	RoleRotation   time.Duration // interval after which an instance gets new credentials
 
-	CPUModel             string // CPU model that guests see; "" means the host's own processor
+	CPUModel             string // CPU model that guests see; "" means the host's own CPU
 	MachineType          string // the board of guests; "" means the emulator's newest
 	NestedVirtualization bool   // owners may ask for it
 
@@ -164,8 +164,8 @@ type Config struct {
 	DeviceTimeout time.Duration // how long a device may be unreachable or broken before its replicas are created again
 	DiskTimeout   time.Duration // after which a call to the disk of a device is given up
 	ScrubInterval time.Duration // from the end of a device's scrub to the beginning of the next
-	ScrubRate     int64         // bytes per second and device; 0 is no limit
-	RepairRate    int64         // bytes per second; 0 is no limit
+	ScrubRate     int64         // bytes per second and device; 0 means no limit
+	RepairRate    int64         // bytes per second; 0 means no limit
 	RepairShare   int           // percent of the time in which this node repairs while there are clients
 
 	DefaultOwnership  string // for new buckets: BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter

@@ -65,7 +65,7 @@ func Find(name string) (Release, bool) {
 	return Release{}, false
 }
 
-// IsPublisher reports whether an account id is that of a well-known publisher of images on AWS.
+// IsPublisher reports whether an account id belongs to a well-known publisher of images on AWS.
 func IsPublisher(id string) bool {
 	const amazonLinux, redHat, suse, marketplace = "137112412989", "309956199498", "013907871322", "679593333241"
 	return slices.Contains([]string{amazonLinux, redHat, suse, marketplace}, id) ||

@@ -19,7 +19,7 @@ type NodeSampler struct {
 	Recorder *metric.Recorder
 	Requests *Requests // nil on a node that serves none
 
-	busy, idle float64 // seconds of all processors, at the last call
+	busy, idle float64 // seconds of all CPUs, at the last call
 }
 
 // Collect is a metric.Collector. Calls must not overlap.

@@ -39,7 +39,7 @@ type Options struct {
 	Identity string
 	Account  string // account of the target
 	DryRun   bool
-	Rate     int64 // bytes per second that all readers of Run.Reader return together; 0 is no limit
+	Rate     int64 // bytes per second that all readers of Run.Reader return together; 0 means no limit
 }
 
 // Run collects the progress and the report of one run of a migration. It is safe for concurrent use.

@@ -64,7 +64,7 @@ type Settings struct {
 	// skipped. A nil document is a setting that could not be read, which is left unchanged in the target. Before List
 	// returns, List may still change the document lifecycle.
 	Documents    map[string][]byte
-	QuotaBytes   int64 // 0 is no limit
+	QuotaBytes   int64 // 0 means no limit
 	QuotaObjects int64
 }
 

@@ -90,7 +90,7 @@ func (s *Server) startHost(ctx context.Context) error {
 	return nil
 }
 
-// openCgroups gives the accounts equal shares of the processors, or says why it cannot.
+// openCgroups gives the accounts equal shares of the CPUs, or says why it cannot.
 func (s *Server) openCgroups() {
 	if !s.RunsVMs() {
 		return
@@ -181,7 +181,7 @@ func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ superviso
 			c.TunnelKey = base64.StdEncoding.EncodeToString(key.PublicKey().Bytes())
 		}
 		c.Net = s.openHostNetwork(ctx, key)
-	case "test": // instances of the in-memory driver have no VMs, so they use no memory and no processors
+	case "test": // instances of the in-memory driver have no VMs, so they use no memory and no CPUs
 		c.NoGuests, c.VCPUs, c.MemoryMiB = true, 1<<20, 1<<30
 	}
 	for _, replace := range s.host.simulate {
