@@ -17,7 +17,7 @@
 //   - Without force, a node is removed only when it has no votes, blobs, instances or volumes left.
 //   - The status needs no majority. A compute-only node gets it from a storage node, and changes nothing.
 //
-// The JSON names and method numbers in this package are on the wire between nodes of different versions.
+// The JSON names and method numbers in this package are part of the wire format between nodes of different versions.
 //
 // # Dependencies
 //

@@ -1,4 +1,4 @@
-// Package opt converts the optional members and the lists of AWS's API models. An absent member is a nil pointer.
+// Package opt converts the optional fields and the lists of AWS's API models. An absent field is a nil pointer.
 package opt
 
 // Value returns the value of an optional field, or the zero value.

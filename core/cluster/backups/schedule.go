@@ -18,7 +18,7 @@ type Policy struct {
 	At          time.Duration `json:"at"`   // the time of day in UTC from which the periods are counted
 	Keep        int           `json:"keep"` // number of complete backups
 	VerifyEvery time.Duration `json:"verifyEvery"`
-	Rate        int64         `json:"rate"` // bytes that are read in a second; 0 is no limit
+	Rate        int64         `json:"rate"` // bytes that are read in a second; 0 means no limit
 }
 
 const (

@@ -13,7 +13,7 @@ import (
 // NodeUnreachable is the value in Verdict.Nodes for a node that does not respond.
 const NodeUnreachable = "unreachable"
 
-// replicas sums up the replicas of all shards on one node.
+// replicas aggregates the replicas of all shards on one node.
 type replicas struct {
 	states                 map[replicated.ReplicaState]int
 	outdated               bool

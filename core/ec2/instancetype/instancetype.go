@@ -52,7 +52,7 @@ const MinBid = 0.001
 // them. Nothing is billed, and no price is above MinBid.
 func (t *Type) Price() float64 { return min(MinBid, (float64(t.VCPUs)+float64(t.MemoryMiB)/4096)/1e6) }
 
-// Cores returns the number of processor cores of the type.
+// Cores returns the number of CPU cores of the type.
 func (t *Type) Cores() int { return t.VCPUs / t.ThreadsPerCore }
 
 // Catalogue finds types by name.

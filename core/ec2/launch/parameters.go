@@ -51,7 +51,7 @@ func (p Parameters) Put(name string, member Parameters) {
 	}
 }
 
-// Take removes a member and returns it.
+// Take removes a field and returns it.
 func (p Parameters) Take(name string) Parameters {
 	member := p.members()[name]
 	maps.DeleteFunc(p, func(full, _ string) bool { return full == name || strings.HasPrefix(full, name+".") })
@@ -61,8 +61,8 @@ func (p Parameters) Take(name string) Parameters {
 // Override returns p with the values of over. Structures are merged and lists are replaced.
 func (p Parameters) Override(over Parameters) Parameters { return merge(p, over, nil) }
 
-// itemKeys names the lists whose items a launch merges with the items of its template, and for each list the member
-// that identifies an item.
+// itemKeys names the lists whose items a launch merges with the items of its template, and for each list the field that
+// identifies an item.
 var itemKeys = map[string]string{
 	"BlockDeviceMapping": "DeviceName", "NetworkInterface": "DeviceIndex",
 	"TagSpecification": "ResourceType", "Tag": "Key",
@@ -76,7 +76,7 @@ func merge(base, over Parameters, keys map[string]string) Parameters {
 		switch items := member.Items(); {
 		case keys[name] != "" && items != nil:
 			member = mergeItems(members[name].Items(), items, keys[name], keys)
-		case name == "IamInstanceProfile", name == "CapacityReservationSpecification": // their members are alternatives
+		case name == "IamInstanceProfile", name == "CapacityReservationSpecification": // their fields are alternatives
 		case !scalar && items == nil:
 			member = merge(members[name], member, keys)
 		}

@@ -61,7 +61,7 @@ func unsupportedText(err error) string {
 	return ""
 }
 
-// member returns the reader of a member, which is empty if the member is missing.
+// member returns the reader of a field, which is empty if the field is missing.
 func (r *reader) member(name string) *reader {
 	if m := r.members[name]; m != nil {
 		return m
@@ -69,7 +69,7 @@ func (r *reader) member(name string) *reader {
 	return &reader{path: strings.TrimPrefix(r.path+"."+name, "."), err: r.err}
 }
 
-// has reports whether any of the members is given, and marks them as read.
+// has reports whether any of the fields is given, and marks them as read.
 func (r *reader) has(names ...string) (given bool) {
 	for _, name := range names {
 		m := r.member(name)
@@ -118,7 +118,7 @@ func (r *reader) invalid(why string) error {
 	return invalidValue("Value (%s) for parameter %s is invalid. %s", errs.Clip(r.value), name, why)
 }
 
-// address reads an IPv4 address, which errors call shownName. It returns the zero address for a missing member.
+// address reads an IPv4 address, which errors call shownName. It returns the zero address for a missing field.
 func (r *reader) address(name, shownName string) netip.Addr {
 	text := r.text(name)
 	a, err := netip.ParseAddr(text)
@@ -134,7 +134,7 @@ func (r *reader) list(name string) (items []*reader) {
 	members := r.member(name).members
 	numbers := map[string]int{}
 	for key := range members {
-		if n, err := strconv.Atoi(key); err == nil { // other members stay unread
+		if n, err := strconv.Atoi(key); err == nil { // other fields stay unread
 			numbers[key] = n
 		}
 	}
@@ -154,7 +154,7 @@ func (r *reader) texts(name string) (values []string) {
 	return values
 }
 
-// allow marks a member as read if it has a value that changes nothing.
+// allow marks a field as read if it has a value that changes nothing.
 func (r *reader) allow(name, harmless string) {
 	if m := r.member(name); strings.EqualFold(m.value, harmless) {
 		m.wasRead = true

@@ -46,9 +46,9 @@ func signInRow(account, id string) []byte { return []byte(rowSignIn + account + 
 // accountLen is the length of an account id.
 const accountLen = 12
 
-// policyRow returns a policy's row key. It puts a NUL after the holder's name, since names contain none. The name is
-// that of an inline policy or the ARN of an attached one; only the latter has colons. A release that does not support
-// attached policies cannot parse the row and does not start, instead of ignoring what the policy denies.
+// policyRow returns a policy's row key. It puts a NUL after the holder's name, since names contain none. The name
+// belongs to an inline policy or the ARN of an attached one; only the latter has colons. A release that does not
+// support attached policies cannot parse the row and does not start, instead of ignoring what the policy denies.
 func policyRow(h Holder, name string) []byte {
 	return []byte(rowPolicy + h.Account + string(rune('0'+h.Kind)) + h.Name + "\x00" + name)
 }

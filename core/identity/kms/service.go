@@ -74,7 +74,7 @@ type Config struct {
 	Controllers *controller.Metrics // nil disables metrics
 	Pauses      *controller.Pauses  // the accounts whose keys are neither deleted nor rotated; may be nil
 	Delegate    Delegate            // needed and used only if Sealer is keyless
-	RSATurns    *controller.Turns   // for generating RSA keys; nil means a quarter of the processors
+	RSATurns    *controller.Turns   // for generating RSA keys; nil means a quarter of the CPUs
 }
 
 // Service manages the keys. It is safe for concurrent use. Close it before its store.

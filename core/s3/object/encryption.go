@@ -281,7 +281,7 @@ func foreignKeyDenied(cause error) error {
 type objectName struct{ bucket, key string }
 
 // encryptionContext returns the encryption context that policies and grants see: the client's, and the ARN of the
-// object. With a bucket key it is the ARN of the bucket, as at Amazon.
+// object. With a bucket key it is the ARN of the bucket, as in Amazon S3.
 func (n objectName) encryptionContext(client string, bucketKey bool) map[string]string {
 	const name = "aws:s3:arn"
 	var given map[string]string

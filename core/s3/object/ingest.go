@@ -21,7 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// bodySource is a body to be stored, and what the client says about it.
+// bodySource is an incoming request body, with the properties that the client declared for it.
 type bodySource struct {
 	body    io.Reader
 	size    int64 // -1 when unknown

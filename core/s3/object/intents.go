@@ -76,7 +76,7 @@ func (s *BucketService) resumeIntent(ctx context.Context, name string) error {
 	}
 }
 
-// rewrite gives a row a new revision, so that commits fail which are conditioned on the old one.
+// rewrite bumps a row's revision, so that commits conditioned on the old revision fail.
 func (s *BucketService) rewrite(ctx context.Context, shard kv.Shard, row []byte, v kv.Value) (kv.Index, error) {
 	var b kv.Batch
 	b.IfRevision(row, v.Revision)

@@ -56,7 +56,7 @@ type keyTx struct {
 
 	replicaMarker bool // a delete marker that is created is a replica
 
-	lifecycleActions []LifecycleAction // what lifecycle rules do, if the bucket has logging
+	lifecycleActions []LifecycleAction // the lifecycle actions taken, collected if the bucket has access logging
 
 	// Changes of the counters. They are added to the batch before the commit.
 	versions, markers, bytes int64

@@ -36,7 +36,7 @@ func (s *ConfigService) PutLifecycle(
 	return s.putJSON(ctx, who, bucket, ConfigLifecycle, c)
 }
 
-// resetLifecyclePass adds the row to a batch that makes the worker apply the rules of a bucket from the beginning. If
+// resetLifecyclePass adds to a batch the row that makes the worker apply the rules of a bucket from the beginning. If
 // there are no rules any more, it deletes the row.
 func resetLifecyclePass(batch *kv.Batch, b *bucket, rules bool) {
 	if rules {

@@ -314,7 +314,7 @@ func (l *lister) finish() {
 	l.page.Next = text[last.start:last.key]
 }
 
-// single has a list for each algorithm, which entries of listings share.
+// single holds a one-element list per checksum algorithm, shared by all listing entries.
 var single = func() (lists [16][]checksum.Algorithm) {
 	for i := range lists {
 		lists[i] = []checksum.Algorithm{checksum.Algorithm(i)}

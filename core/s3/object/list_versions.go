@@ -25,7 +25,7 @@ type ListVersionsInput struct {
 	Delimiter       string
 	KeyMarker       string // a key or a common prefix
 	VersionIDMarker string // with KeyMarker: list older versions of that key than this one, then the following keys
-	Restores        bool   // show the state of restores of archived versions
+	Restores        bool   // include the restore status of archived objects
 	MaxKeys         int    // 0 returns an empty page; values above MaxListKeys are reduced to it
 }
 

@@ -131,8 +131,8 @@ func (wr *writer) checkRetention(r Retention) error {
 
 func lockMissing() error { return invalidRequest("Bucket is missing Object Lock Configuration") }
 
-// lock sets the lock of the version that the transaction writes: what the request asks for, or the default of the
-// bucket. It uses the state of the bucket that the commit is conditioned on.
+// lock sets the lock of the version that the transaction writes: the requested lock, or the bucket's default retention.
+// It uses the state of the bucket that the commit is conditioned on.
 func (tx *keyTx) lock(r *record) error {
 	requested := r.requestedLock
 	if !tx.b.Lock.Enabled {

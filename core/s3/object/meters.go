@@ -25,7 +25,7 @@ func (b *bucket) addPartBytes(batch *kv.Batch, now kv.Time, n int64) {
 	b.meterBytes(batch, now, 0, n)
 }
 
-// storedBytes returns what a version counts for in quotas and bills.
+// storedBytes returns a version's size for quota and billing purposes.
 func storedBytes(v *rows.Version) int64 {
 	if v.Detail.Annotations != nil {
 		return v.Size + v.Detail.Annotations.Bytes
@@ -79,9 +79,8 @@ func (b *bucket) countClasses(
 	return next, err
 }
 
-// PayerOf returns what a request of an account to a bucket counts for: the bucket, or under Requester Pays that
-// account. The result is zero if there is no such bucket. PayerOf reads nothing from the metadata store if the bucket
-// is cached.
+// PayerOf returns the resource that a request is billed to: the bucket, or the requesting account under Requester Pays.
+// The result is zero if there is no such bucket. PayerOf reads nothing from the metadata store if the bucket is cached.
 func (s *ConfigService) PayerOf(ctx context.Context, bucket, account string) meter.Resource {
 	b, err := s.catalog.named(ctx, bucket)
 	switch {

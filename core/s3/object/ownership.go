@@ -97,7 +97,7 @@ func parseOwnership(data []byte) (Ownership, error) {
 // anonymousAccount is the owner of objects that anonymous requests have written.
 const anonymousAccount = "anonymous"
 
-// accountOf returns the account that owns what a principal writes.
+// accountOf returns the account that owns objects that a principal writes.
 func accountOf(who *iam.Principal) string {
 	if who.Anonymous {
 		return anonymousAccount

@@ -65,7 +65,7 @@ func (s *Service) put(ctx context.Context, who *iam.Principal, in *PutInput) (*P
 	if err != nil {
 		return nil, err
 	}
-	// Refuse early what can be refused before the body is read. The commit checks it again.
+	// Fail early, before the body is read. The commit repeats these checks.
 	if err := s.writer.checkEarly(ctx, b, in.Key, in.Conditions); err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// QuotaService reports what buckets hold and sets their quotas. It enforces those, and the quotas of their accounts.
+// QuotaService reports bucket usage and sets bucket quotas. It enforces both bucket and account quotas.
 type QuotaService struct {
 	kv       kv.Store
 	catalog  *catalog
@@ -40,7 +40,7 @@ func (q Quota) validate() error {
 	return nil
 }
 
-// growth is what a commit adds to a bucket.
+// growth is the usage that a commit adds to a bucket.
 type growth struct {
 	objects, bytes, parts int64 // bytes of versions, and of parts of uploads
 }
@@ -190,7 +190,7 @@ func (s *QuotaService) listQuotas(ctx context.Context) ([]QuotaUsage, error) {
 	return all, nil
 }
 
-// UsageOf returns what a bucket holds.
+// UsageOf returns a bucket's usage.
 func (s *QuotaService) UsageOf(ctx context.Context, who iam.Principal, bucket string) (Usage, error) {
 	b, err := s.access.authorizeBucket(ctx, &who, actListBucket, bucket, "")
 	if err != nil {
@@ -249,7 +249,7 @@ func (s *QuotaService) EachUsage(
 	return "", nil
 }
 
-// usage returns the sum of what the given buckets hold. All of them must have their counters in the given shard.
+// usage returns the total usage of the given buckets. All of them must have their counters in the given shard.
 func (s *QuotaService) usage(ctx context.Context, home kv.Shard, buckets ...rows.BucketID) (Usage, error) {
 	sums := make(map[byte]int64)
 	err := kv.Read(ctx, s.kv, home, func(view kv.View) (err error) {
@@ -270,7 +270,7 @@ func (s *QuotaService) usage(ctx context.Context, home kv.Shard, buckets ...rows
 	}, err
 }
 
-// Usage is what a bucket holds.
+// Usage describes how much a bucket stores.
 type Usage struct {
 	Objects     int64 // versions without delete markers
 	Versions    int64 // versions and delete markers

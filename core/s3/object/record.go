@@ -14,14 +14,14 @@ type record struct {
 
 	requestedLock ObjectLock // lock that the request asks for
 
-	defaultClass bool       // the request names no storage class, so that of the bucket applies
+	defaultClass bool       // the request has no storage class, so the bucket's default applies
 	cause        eventCause // event to report for the write
 
 	copied []namedAnnotation // annotations that are copied with the object
 	salt   rows.VersionID    // salt of an encrypted annotation; zero for the data of a version
 }
 
-// toVersion returns what the rules of bucket configurations look at. key is the key of the object.
+// toVersion returns the version attributes that bucket configuration rules match against. key is the key of the object.
 func (r *record) toVersion(key string) bucketconfig.Version {
 	m := EncryptionMethod(r.Detail.Enc)
 	return bucketconfig.Version{Key: key, Marker: r.Is(rows.FlagMarker), Size: r.Size, Modified: r.ModifiedTime(),

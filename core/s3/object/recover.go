@@ -22,7 +22,7 @@ import (
 
 // SavedBlobs reads the blobs of a backup.
 type SavedBlobs interface {
-	// Select names the blobs that are opened until the next call.
+	// Select declares the blobs that may be opened until the next call.
 	Select(ctx context.Context, refs []blobref.Ref) error
 	// Open returns the content of a blob, or an error of the kind Corrupt if the backup has lost the blob.
 	Open(ctx context.Context, ref blobref.Ref) (io.Reader, error)
@@ -81,8 +81,8 @@ func (s *Service) Recover(ctx context.Context, saved kv.Store, blobs SavedBlobs,
 	return r.result, nil
 }
 
-// recoverBucket returns a bucket that can take the versions of saved. A new bucket gets the settings of saved that say
-// how objects are stored, but none that gives access or deletes.
+// recoverBucket returns a bucket that can receive the versions of saved. A new bucket gets the storage settings of
+// saved, but none that grant access or delete data.
 func (s *BucketService) recoverBucket(
 	ctx context.Context, saved *bucket, name string,
 ) (_ *bucket, created bool, _ error) {

@@ -60,10 +60,11 @@ func (r *bucketRecovery) load(ctx context.Context, view kv.View, v *savedVersion
 // renewed returns the record that a saved version gets in a bucket.
 func (v *savedVersion) renewed(in *bucket) *record {
 	rec := &record{Version: v.Version}
-	if in.Versioning == VersioningOff { // nobody knows the ID, and a new one spares awaitCollector its wait
+	// the ID is not visible to clients, and a new one avoids the wait in awaitCollector
+	if in.Versioning == VersioningOff {
 		rec.ID = rows.NewVersionID(v.ID.Time(), rows.VersionID{})
 	}
-	if v.Import != nil { // without the stamp, or the next run of the migration would delete the version again
+	if v.Import != nil { // drop the stamp; otherwise the next run of the migration would delete the version again
 		rec.Import = &rows.Import{ID: v.Import.ID, ETag: v.Import.ETag}
 	}
 	rec.Shared, rec.Upload, rec.Cold = "", rows.VersionID{}, rows.VersionID{}
@@ -82,7 +83,7 @@ func (v *savedVersion) renewed(in *bucket) *record {
 // write adds a saved version to the bucket.
 func (r *bucketRecovery) write(ctx context.Context, v *savedVersion) (err error) {
 	wr, rec := r.writer, v.renewed(r.to)
-	if r.to.Name != r.from.Name { // the replicas in other stores are those of the saved bucket
+	if r.to.Name != r.from.Name { // existing remote replicas belong to the original bucket
 		rec.Detail.TargetVersions = nil
 	}
 	manifest := rows.ChunkKey(r.to.ID, v.key, rec.ID, 0)
@@ -147,8 +148,8 @@ func (r *bucketRecovery) awaitCollector(ctx context.Context, v *savedVersion, ma
 		"or restore into a new bucket", v.key)
 }
 
-// copyContent copies the blobs of a version and of its annotations, and reads what they have in rows instead. id is
-// that of the new rows.
+// copyContent copies the blobs of a version and of its annotations, and reads their inline data. id is the ID of the
+// new rows.
 func (r *bucketRecovery) copyContent(
 	ctx context.Context, c *blobCopier, v *savedVersion, id rows.VersionID,
 ) (inline []byte, err error) {

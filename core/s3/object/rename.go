@@ -27,8 +27,8 @@ type RenameInput struct {
 // MaxToken is the maximum length of a token.
 const MaxToken = 64
 
-// Rename gives an object another key, and replaces an existing object with that key. It needs one commit and writes
-// only rows: metadata, tags, lock, encryption and times are kept, and the blobs of the object data are not copied.
+// Rename changes an object's key, and replaces an existing object with that key. It needs one commit and writes only
+// rows: metadata, tags, lock, encryption and times are kept, and the blobs of the object data are not copied.
 func (s *Service) Rename(ctx context.Context, who iam.Principal, in *RenameInput) error {
 	return failed("object.Rename", in.Key, s.rename(ctx, &who, in))
 }

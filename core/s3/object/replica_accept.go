@@ -101,7 +101,7 @@ func (tx *keyTx) deletionConflict(offered *rows.Version) bool {
 }
 
 // removeMarker removes the delete marker with the offered ID, if it exists. The offer is untrusted, so the stored
-// record decides whether the ID is that of a marker.
+// record decides whether the ID belongs to a delete marker.
 func (s *replicaStore) removeMarker(ctx context.Context, b *bucket, a *replication.Acceptance) error {
 	return s.writer.change(ctx, b, a.Key, func(tx *keyTx) error {
 		have, _, err := tx.versionByID(a.Record.ID)
@@ -162,7 +162,8 @@ func (tx *keyTx) admitReplica(rec *record, a *replication.Acceptance) error {
 	return m.refusal
 }
 
-// prepare does what can fail before the data of a new replica is read, and returns the encryption of the object data.
+// prepare runs the checks that can fail before the data of a new replica is read, and returns the encryption of the
+// object data.
 func (s *replicaStore) prepare(ctx context.Context, b *bucket, a *replication.Acceptance) (*envelope, error) {
 	if a.Record.Is(rows.FlagMarker) {
 		return &plainEnvelope, nil

@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Two copies of a version converge whatever the order of their offers: of the tags, the ACL and the legal hold the
-// later change wins, and of two retentions the stricter.
+// Two copies of a version converge regardless of the order of replication offers. For tags, the ACL and the legal hold,
+// the later change wins. For retention, the stricter one wins.
 
 // merge is the result of merging an offer into a version. A part that is refused does not hold up the others.
 type merge struct {
@@ -20,13 +20,13 @@ type merge struct {
 	refusal error
 }
 
-// merge changes r by an offer of the same version.
+// merge merges a replication offer for the same version into r.
 func (tx *keyTx) merge(r *record, a *replication.Acceptance) (m merge) {
 	if r.Is(rows.FlagMarker) {
 		return m
 	}
 	have, offered := &r.Detail, &a.Record.Detail
-	// wins decides by the times of the last changes, then for the original, and then by the order of the values.
+	// wins resolves a conflict by modification time. Ties go to the original, and then to the order of the values.
 	wins := func(offeredAt, haveAt int64, order int) bool {
 		switch {
 		case offeredAt != haveAt:

@@ -193,7 +193,7 @@ func (s *replicaStore) RecordResult(
 	return err
 }
 
-// recordResult stores in r what one destination has done with r.
+// recordResult records in r the replication result for one destination.
 func (tx *keyTx) recordResult(r *record, e *outbox.Entry, result replication.Result) {
 	d, conf := &r.Detail, tx.b.settings.replicate
 	failedBefore := d.Replication == uint8(ReplicationFailed) && len(d.RefusedBy) == 0 // by an older release
@@ -239,7 +239,8 @@ func (s *replicaStore) ForgetRefusals(ctx context.Context, in *replication.Bucke
 	return failed("object.ForgetRefusals", v.Key, err)
 }
 
-// forgetRefusals ends the failures of r at one destination, and at those for which no rule selects r.
+// forgetRefusals clears r's replication failures at one destination, and at all destinations for which no rule selects
+// r.
 func (tx *keyTx) forgetRefusals(r *record, destination string) {
 	conf := tx.b.settings.replicate
 	r.Detail.RefusedBy = slices.DeleteFunc(r.Detail.RefusedBy, func(name string) bool {

@@ -193,8 +193,8 @@ func (s *replicaStore) originalAnnotation(
 	return a, payload, err
 }
 
-// ReplicationService shows and repairs the replication of buckets, and takes the offers of the paired region. It does
-// not authorize its callers.
+// ReplicationService reports on and repairs the replication of buckets, and accepts replication offers from the paired
+// region. It does not authorize its callers.
 type ReplicationService struct {
 	*replication.Worker
 	store *replicaStore

@@ -63,8 +63,8 @@ func (r *record) isReplica() bool {
 	return ReplicationStatus(r.Detail.Replication) == ReplicationReplica
 }
 
-// markReplica marks what a request writes as a replica, if the request says so and may. Another server's rule then
-// causes no loop.
+// markReplica marks a new version as a replica, if the request declares it one and is authorized to. This prevents
+// replication loops with other servers.
 func (az *authorizer) markReplica(
 	ctx context.Context, who *iam.Principal, b *bucket, key string, replica bool, d *rows.Detail,
 ) error {
@@ -143,8 +143,8 @@ func annotationEntry(name string, a *annotation) rows.Outbox {
 	return rows.Outbox{Event: uint8(bucketconfig.EventAnnotated), Annotation: name, Size: a.Size}
 }
 
-// enqueueReplica adds an entry for r to the queue of a rule's destination. d has the status: that of r, or of its
-// annotation. The caller writes the row of d.
+// enqueueReplica adds an entry for r to the queue of a rule's destination. d holds the replication status of r, or of
+// its annotation. The caller writes the row of d.
 func (tx *keyTx) enqueueReplica(r *record, d *rows.Detail, rule *bucketconfig.ReplicationRule, entry rows.Outbox) {
 	entry.Key, entry.ID, entry.Time, entry.Rule = tx.key, r.ID[:], tx.now.Latest.UnixMilli(), rule.ID
 	tx.enqueue(outbox.Replicate, rule.Destination(), &entry)

@@ -18,8 +18,9 @@ func hasMetricsFilters(view kv.View, name string) (bool, error) {
 	return found, it.Close()
 }
 
-// MatchMetricsFilters returns the owner of a bucket, and the IDs of its configurations of request metrics that select a
-// request. It does not authorize. As in Amazon S3 the metrics are best effort: what cannot be read selects nothing.
+// MatchMetricsFilters returns the owner of a bucket, and the IDs of its request metrics configurations that match a
+// request. It does not authorize. As in Amazon S3 the metrics are best effort: an unreadable configuration matches
+// nothing.
 func (s *ConfigService) MatchMetricsFilters(
 	ctx context.Context, bucket, key, version string,
 ) (account string, ids []string) {

@@ -190,7 +190,7 @@ func (s *Service) Close() error {
 	return nil
 }
 
-// Background has metrics about background work.
+// Background holds statistics about background work.
 type Background struct {
 	Waiting   int64 // notifications and replicas in the outbox
 	GivenUp   int64 // notifications that were discarded, and replicas that were refused

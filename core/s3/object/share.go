@@ -116,8 +116,8 @@ func (ix *index) copyManifest(
 	return rows.EncodeManifest(parts), rows.EncodeRefs(refs), err
 }
 
-// shareBody makes a version the first holder of its data, whose blobs are given. The error is errNoChange if another
-// request has done that, and errNotShared if the version is gone.
+// shareBody converts a version's blobs to reference-counted shared data, with that version as the first holder. The
+// error is errNoChange if another request has done that, and errNotShared if the version is gone.
 func (tx *keyTx) shareBody(source *record, blobs []byte) (rows.SharedBody, error) {
 	r, row := tx.cur, tx.row
 	if r == nil || r.ID != source.ID {
@@ -168,7 +168,7 @@ func (wr *writer) storeShared(
 	env.keep(&rec.Detail)
 	id, attempts := rows.NewVersionID(kv.TimeOf(wr.kv).Latest, rows.VersionID{}), 0
 	return wr.commitVersion(ctx, b, key, rec, id, env, cond, func(tx *keyTx) error {
-		// The read lease of src keeps a holder, unless the lease came too late or has expired.
+		// The read lease on src keeps the reference count above zero, unless the lease came too late or has expired.
 		if attempts++; attempts > queueAfter {
 			v, err := wr.kv.Get(ctx, tx.shard(), src.shared.HoldersKey())
 			if errors.Is(err, kv.ErrNotFound) || err == nil && bytes.Equal(v.Data, kv.EncodeCounter(0)) {

@@ -35,7 +35,7 @@ func (s storedParts) refs() (all []blobref.Ref) {
 	return all
 }
 
-// putParts makes parts the blobs of r. The caller writes the row of r.
+// putParts sets r's blobs to parts. The caller writes the row of r.
 func (tx *keyTx) putParts(r *record, parts storedParts) {
 	if r.Is(rows.FlagManifest) {
 		tx.putBody(r, nil, rows.EncodeManifest(parts))

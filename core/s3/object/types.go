@@ -70,7 +70,7 @@ type Checksum struct {
 	Value     string
 }
 
-// ChecksumSpec describes which checksum of a body to compute, and what it must be if that is known.
+// ChecksumSpec describes which checksum of a body to compute, and its expected value if known.
 type ChecksumSpec struct {
 	Algorithm checksum.Algorithm
 	Value     string // base64; "" if it follows in a trailer, or if the checksum is only to be computed
@@ -249,7 +249,7 @@ type ListInput struct {
 	Delimiter  string
 	StartAfter string // list keys after this one; may be a marker or a common prefix, whose keys are skipped
 	MaxKeys    int    // 0 returns an empty page; values above MaxListKeys are reduced to it
-	Restores   bool   // show the state of restores of archived objects
+	Restores   bool   // include the restore status of archived objects
 }
 
 // ListEntry is an object in a listing.

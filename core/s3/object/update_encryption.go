@@ -92,8 +92,8 @@ func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *
 	})
 }
 
-// mayUpdateEncryption returns an error if the encryption of an object cannot be changed. The messages are those of the
-// API reference.
+// mayUpdateEncryption returns an error if the encryption of an object cannot be changed. The messages are from the API
+// reference.
 func (tx *keyTx) mayUpdateEncryption(d *rows.Detail) error {
 	switch EncryptionMethod(d.Enc) {
 	case EncryptNone:

@@ -14,7 +14,7 @@ import (
 
 // Only the request that creates an upload says how the object is stored, but every later request that writes to the
 // upload needs s3:PutObject too. So the upload keeps the condition keys that describe the object, and those requests
-// are decided with them. As in Amazon S3, tags and grants are not among them.
+// are authorized with them. As in Amazon S3, tags and grants are not among them.
 var uploadKeys = [...]string{
 	"s3:x-amz-acl", "s3:x-amz-storage-class", "s3:x-amz-website-redirect-location",
 	"s3:x-amz-server-side-encryption", "s3:x-amz-server-side-encryption-aws-kms-key-id",
@@ -105,7 +105,7 @@ func (s *UploadService) MayUploadPart(ctx context.Context, who iam.Principal, bu
 	return failed("object.UploadPart", key, err)
 }
 
-// completedUpload returns what is remembered of a completed upload. ok is false if nothing is.
+// completedUpload returns the stored record of a completed upload. ok is false if there is none.
 func (ix *index) completedUpload(
 	ctx context.Context, b *bucket, key, uploadID string,
 ) (done rows.CompletedUpload, ok bool, err error) {

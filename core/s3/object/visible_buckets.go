@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// VisibleBucket is what listings would tell a principal about a bucket.
+// VisibleBucket is the bucket information that a principal could see in listings.
 type VisibleBucket struct {
 	Name    string
 	Created time.Time // zero unless the principal may list all buckets

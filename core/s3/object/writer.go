@@ -36,7 +36,8 @@ type writer struct {
 	grace       time.Duration
 	minPartSize int64
 	keyLocks    stripes // for writers of one key, used after conflicts
-	// by the low byte of a bucket's ID: the last object that this node has stored there replaced a version
+	// indexed by the low byte of the bucket ID: whether the last object that this node has stored there replaced a
+	// version
 	replacing [256]atomic.Bool
 }
 

@@ -17,8 +17,8 @@ import "fmt"
 
 // Limits.
 const (
-	MaxStatement = 256 << 10 // bytes of a statement, as at Amazon
-	MaxRecord    = 1 << 20   // bytes of a record of CSV or of a line of JSON, as at Amazon
+	MaxStatement = 256 << 10 // bytes of a statement, as in Amazon S3
+	MaxRecord    = 1 << 20   // bytes of a record of CSV or of a line of JSON, as in Amazon S3
 	MaxDocument  = 16 << 20  // bytes of one JSON document
 	maxDepth     = 64        // nesting of expressions and of JSON
 	maxColumns   = 16 << 10  // fields of a record, items of a list

@@ -281,7 +281,7 @@ func dateAdd(_ *env, part string, args []value) (value, error) {
 	return t, nil
 }
 
-// addSeconds also adds more than the 292 years that a time.Duration can hold.
+// addSeconds adds seconds to a time, even beyond the 292 years that a time.Duration can hold.
 func addSeconds(t time.Time, n int64) time.Time {
 	return time.Unix(t.Unix()+n, int64(t.Nanosecond())).In(t.Location())
 }

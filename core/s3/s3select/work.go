@@ -2,8 +2,8 @@ package s3select
 
 import "io"
 
-// costs holds the limits on the work of a query. A step costs about as much as comparing a few bytes, so a processor
-// does some hundred million steps per second.
+// costs holds the limits on the work of a query. A step costs about as much as comparing a few bytes, so a CPU does
+// some hundred million steps per second.
 type costs struct {
 	record     int64 // steps on one record
 	free       int64 // steps of the query, in addition to perByte for each byte that it processes
@@ -21,7 +21,7 @@ const (
 	maxHeld     = 8 * MaxDocument // bytes of memory that the values of one document may take
 )
 
-// work counts the cost of a query, and ends the query when it exceeds its limits.
+// work tracks the cost of a query, and aborts the query when it exceeds its limits.
 type work struct {
 	costs
 	pause func() error // called periodically; may be nil

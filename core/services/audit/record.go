@@ -24,7 +24,7 @@ import (
 	"time"
 )
 
-// Record is the audit record of one API call. The fields are those of the CloudTrail User Guide, "Record contents".
+// Record is the audit record of one API call. The fields are from the CloudTrail User Guide, "Record contents".
 type Record struct {
 	Version      string     `json:"eventVersion"`
 	Identity     Identity   `json:"userIdentity"`

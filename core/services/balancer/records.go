@@ -74,7 +74,7 @@ func (b *Balancer) Dimension() string {
 }
 
 // TargetGroups returns the sorted IDs of the groups that the load balancer forwards to. A classic load balancer always
-// has one group, whose ID is that of the load balancer.
+// has one group, whose ID belongs to the load balancer.
 func (b *Balancer) TargetGroups() (ids []string) {
 	if b.Type == Classic {
 		return []string{b.ID}

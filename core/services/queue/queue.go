@@ -93,7 +93,7 @@ type Queue struct {
 	Tags     map[string]string `json:",omitempty"`
 }
 
-// FIFO reports whether the name is that of a FIFO queue or topic.
+// FIFO reports whether the name belongs to a FIFO queue or topic.
 func (r Ref) FIFO() bool { return strings.HasSuffix(r.Name, ".fifo") }
 
 // Config holds the dependencies and settings of a Service.

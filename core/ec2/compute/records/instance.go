@@ -89,7 +89,7 @@ func (i *Instance) HibernatedError() error {
 		"The instance '%s' is hibernated. Start it first, or stop it with Force to drop its memory.", i.ID).On(i.ID)
 }
 
-// reservedHosts returns the hosts on which an instance has processors and memory reserved. i may be nil.
+// reservedHosts returns the hosts on which an instance has CPUs and memory reserved. i may be nil.
 func (i *Instance) reservedHosts() []string {
 	switch {
 	case i == nil || !i.Active():

@@ -66,8 +66,8 @@ func (st *Store) checkHardware(ctx context.Context, h hypervisor.Hardware, proce
 	return cmp.Or(err, st.cfg.Hypervisor.CheckHardware(ctx, h))
 }
 
-// processor describes the host's processor, which guests without a CPU model see. The emulator would not notice that
-// another host lacks one of its features.
+// processor describes the host's CPU, which guests without a CPU model see. The emulator would not notice that another
+// host lacks one of its features.
 func (st *Store) processor(ctx context.Context) (string, error) {
 	have, err := st.cfg.Hypervisor.Capacity(ctx)
 	if err != nil || have.Accel != hypervisor.AccelKVM {

@@ -136,7 +136,7 @@ func (g *grammar) object(value any) map[string]any {
 	return object
 }
 
-// onlyMembers records a fault if an object has another member, or one that is null.
+// onlyMembers records a fault if an object has another field, or one that is null.
 func (g *grammar) onlyMembers(object map[string]any, names ...string) {
 	for name, value := range object {
 		g.need(slices.Contains(names, name) && value != nil, stageSyntax, syntaxFault)

@@ -47,8 +47,7 @@ type Lenience struct {
 	NoResource bool
 	// SameSids allows several statements with the same Sid.
 	SameSids bool
-	// Repeats allows objects that have a member twice; the last one counts. It is for documents that are stored
-	// already.
+	// Repeats allows objects that have a field twice; the last one counts. It is for documents that are stored already.
 	Repeats bool
 	// IAM allows what IAM accepts and S3 does not: conditions without values, unknown operators without keys, short
 	// forms of dates, and any text as the name of an action.
@@ -126,7 +125,7 @@ func Visit(name, text string, found func(name string, d *Document)) error {
 	return nil
 }
 
-// strict decodes one JSON value. It refuses unknown members and data after the value.
+// strict decodes one JSON value. It refuses unknown fields and data after the value.
 func strict(data []byte, into any) error {
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
@@ -161,12 +160,12 @@ func decodeStatements(raw json.RawMessage) ([]wireStatement, error) {
 }
 
 // checkShape rejects deeply nested JSON before a decoder recurses into it. Valid policies have little nesting. It also
-// refuses objects that have a member twice, because a decoder would ignore the first: a condition or a Deny, for
+// refuses objects that have a field twice, because a decoder would ignore the first: a condition or a Deny, for
 // example. It returns where the statements begin and end.
 func checkShape(data []byte, repeats bool) (braces []Position, err error) {
 	at, read := Position{1, 0}, 0
 	dec := json.NewDecoder(bytes.NewReader(data))
-	var open []map[string]bool // the member names of each enclosing object; nil for a list
+	var open []map[string]bool // the field names of each enclosing object; nil for a list
 	for name := false; ; {     // name indicates that a name or the end of an object comes next
 		t, err := dec.Token()
 		if errors.Is(err, io.EOF) {

@@ -11,7 +11,7 @@
 //     a replaced version stay for a whole grace period in any case, so a reader's lease arrives in time.
 //   - The leases of readers expire a grace period after their node last renewed them. At worst, a read fails.
 //   - The leases of writers never expire, because an unreachable node may come back and commit a record that refers to
-//     the blobs. Only [Table.Revoke] ends them.
+//     the blobs. Only [Table.Revoke] removes them.
 //
 // The steps: a request acquires its leases in memory before it opens or creates a blob, and releases them when the body
 // is closed or the record is committed. Four times per grace period, each node of a cluster writes all of its leases to
@@ -97,13 +97,13 @@ func (r Read) leases() []lease {
 	return []lease{newLease(leaseVersion, r.ID), keyLease(r.Bucket, r.Key)}
 }
 
-// AcquireRead keeps the blobs of a version until ReleaseRead has been called as often as AcquireRead.
+// AcquireRead protects the blobs of a version until ReleaseRead has been called as often as AcquireRead.
 func (t *Table) AcquireRead(r Read) { t.add(r.leases(), 1) }
 
 // ReleaseRead undoes one call of AcquireRead.
 func (t *Table) ReleaseRead(r Read) { t.add(r.leases(), -1) }
 
-// AcquireWrite keeps the blobs whose back reference has the given write ID.
+// AcquireWrite protects the blobs whose back reference has the given write ID.
 func (t *Table) AcquireWrite(id rows.VersionID) { t.add([]lease{newLease(leaseWrite, id)}, 1) }
 
 // ReleaseWrite undoes AcquireWrite. The caller's rows must be committed, or must never be.
@@ -112,7 +112,7 @@ func (t *Table) ReleaseWrite(id rows.VersionID) { t.add([]lease{newLease(leaseWr
 // Len returns the number of leases that requests on this node hold.
 func (t *Table) Len() int { return len(t.all()) }
 
-// Revoke ends the leases of a node that was removed from the cluster and can no longer commit.
+// Revoke removes the leases of a node that was removed from the cluster and can no longer commit.
 func (t *Table) Revoke(ctx context.Context, node string) error {
 	var b kv.Batch
 	b.Delete([]byte(rows.CtlLeases + node))

@@ -22,7 +22,7 @@ func NewRuleID() string {
 	return hex.EncodeToString(id[:])
 }
 
-// Version is what rules look at in a version of an object.
+// Version holds the attributes of an object version that rules match against.
 type Version struct {
 	Key         string
 	Marker      bool // a delete marker, which has neither size nor tags

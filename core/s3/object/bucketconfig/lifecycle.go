@@ -180,7 +180,7 @@ func (c *Lifecycle) Aborts(d Day, key string, initiated time.Time) *Expiry {
 	return first
 }
 
-// Action is what the rules require for a version. The zero value means no change.
+// Action is the lifecycle action that the rules require for a version. The zero value means no change.
 type Action struct {
 	Expire bool
 	Move   bool

@@ -64,8 +64,8 @@ func ParseMetricsFilter(data []byte) (MetricsFilter, error) {
 	return MetricsFilter{c.ID, c.Filter.Prefix, c.Filter.Tag, c.Filter.AccessPointArn != nil}, err
 }
 
-// Selects reports whether a request for a key counts; the key of a request for the bucket is empty. Selects calls tags,
-// which returns the object's keys and values in turn, only if it needs them.
+// Selects reports whether the filter matches a request. The key is empty for bucket-level requests. Selects calls tags,
+// which returns alternating tag keys and values, only if it needs them.
 func (f *MetricsFilter) Selects(key string, tags func() []string) bool {
 	return !f.AccessPoint && strings.HasPrefix(key, f.Prefix) &&
 		!slices.ContainsFunc(f.Tags, func(t tagging.Tag) bool { return key == "" || !hasTag(tags(), t) })

@@ -39,7 +39,7 @@ type ReplicationRule struct {
 	OnlyOriginals bool `json:",omitempty"` // changes of replicas are not sent: ReplicaModifications is Disabled
 }
 
-// bucketARN is what the ARNs of buckets begin with.
+// bucketARN is the prefix of bucket ARNs.
 const bucketARN = "arn:aws:s3:::"
 
 // Destination returns the name of the rule's bucket.

@@ -68,7 +68,7 @@ type Name struct {
 // Version is a snapshot of an object version whose data is stored in blobs.
 type Version struct {
 	Class uint8
-	Lock  Lock           // without a retention that has ended
+	Lock  Lock           // excludes expired retention
 	Body  rows.VersionID // ID of the tiered data; zero if the blobs are on local devices
 	Blobs []blobref.Ref
 

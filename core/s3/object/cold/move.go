@@ -104,7 +104,7 @@ func (m *move) abandon(ctx context.Context) error {
 	return m.commit(ctx, m.shard, b)
 }
 
-// begin returns the tiered copy to upload to a target: that of an earlier attempt, or a new one.
+// begin returns the tiered copy to upload to a target: the one from an earlier attempt, or a new one.
 func (m *move) begin(ctx context.Context, target string, epoch int64) (rows.VersionID, error) {
 	id, err := m.begun(ctx)
 	if err != nil {
@@ -204,7 +204,7 @@ func (m *move) compare(ctx context.Context, r *remote, versions map[string]strin
 	return nil
 }
 
-// lock gives the objects of a tiered copy the lock of the version, or the next step of that lock.
+// lock applies the version's Object Lock to the remote objects of a tiered copy, or the next step of that lock.
 func (m *move) lock(ctx context.Context, id rows.VersionID) error {
 	var record body
 	key := rowKey(tagBody, id[:])

@@ -13,7 +13,7 @@ import (
 
 // The second byte of a key in rows.FamCold. All rows of a tiered copy are in the shard of its version.
 const (
-	tagWork    = 'w' // name -> nothing: the tiered copy of the version may be in the wrong place, or lack its lock
+	tagWork    = 'w' // name -> nothing: the tiered copy of the version may be in the wrong tier, or lack its lock
 	tagMove    = 'm' // name -> ID of the tiered copy that is being uploaded
 	tagBody    = 'b' // body -> body
 	tagPiece   = 'p' // body, blob -> piece

@@ -55,7 +55,7 @@ func (s *Service) Status(ctx context.Context) (Status, error) {
 	return status, nil
 }
 
-// sum adds up a counter of all shards.
+// sum adds up a counter across all shards.
 func (s *Service) sum(ctx context.Context, counter []byte) (total int64, _ error) {
 	shards, err := kv.Occupied(ctx, s.cfg.Store, kv.IndexShards(s.cfg.Store), span(counter))
 	for _, shard := range shards {

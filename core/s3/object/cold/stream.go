@@ -98,7 +98,8 @@ func (r *remote) upload(ctx context.Context, ref blobref.Ref, content io.Reader)
 	}
 	defer back.Close()
 	if _, err = back.WriteRange(ctx, io.Discard, 0, ref.Size); err != nil && o.Version != "" {
-		_ = r.bucket.Delete(ctx, o, false) // or attempts would pile up; the end of the move removes what stays
+		// keeps failed attempts from piling up; leftovers are removed when the move finishes
+		_ = r.bucket.Delete(ctx, o, false)
 	}
 	return o, err
 }
@@ -190,7 +191,7 @@ func (r *Reader) fetch(block int64, sealed []byte) error {
 	}
 	if _, err := io.ReadFull(stream, sealed); err != nil {
 		stream.Close()
-		return fmt.Errorf("read %s: %v", r.object.Key, err) // not wrapped, so that nobody takes it for the end
+		return fmt.Errorf("read %s: %v", r.object.Key, err) // not wrapped, so that callers cannot mistake it for EOF
 	}
 	r.stream = stream
 	return nil

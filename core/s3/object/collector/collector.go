@@ -210,7 +210,8 @@ func (c *Collector) Done(ctx context.Context, entries []repair.Entry) error {
 	return nil
 }
 
-// commitDone also succeeds if another collector has removed one of the entries: the others are offered again.
+// commitDone commits the removal of finished entries. It succeeds even if another collector has removed one of the
+// entries: the others are offered again.
 func (c *Collector) commitDone(ctx context.Context, shard kv.Shard, b *kv.Batch) error {
 	if _, err := c.store.Commit(ctx, shard, b); !errors.Is(err, kv.ErrConditionFailed) {
 		return err

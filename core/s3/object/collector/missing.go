@@ -97,7 +97,7 @@ func (c *Collector) stillRefers(ctx context.Context, shard kv.Shard, r Reference
 	return still, err
 }
 
-// body returns what all references of one version, annotation or upload have in common.
+// body returns the part that all blob references of one version, annotation or upload share.
 func (r Reference) body() Reference {
 	r.Ref = blobref.Ref{}
 	return r

@@ -65,7 +65,7 @@ func (w *references) families() []familyWalk {
 	}
 }
 
-// ofKey walks the rows of one key.
+// ofKey scans the rows of one key.
 func (w *references) ofKey(bucket rows.BucketID, key string) error {
 	current := rows.ObjectKey(bucket, key)
 	return errors.Join(

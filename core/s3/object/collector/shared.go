@@ -12,11 +12,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
-// The entry of a version with shared object data is first offered without blobs, and Done counts one holder less. The
-// entry of the last holder stays, and is offered again with the blobs. So blobs are deleted only after a commit has
-// made sure that no copy can refer to them any more.
+// The entry of a version with shared object data is first offered without blobs, and Done decrements the reference
+// count. The entry of the last holder stays, and is offered again with the blobs. So blobs are deleted only after a
+// commit has made sure that no copy can refer to them any more.
 
-// lostHolders is the number of holders of object data whose counter a damaged store has lost. Its blobs are kept.
+// lostHolders is the reference count assumed for shared data whose counter was lost to corruption, so that its blobs
+// are kept.
 const lostHolders = -1
 
 func holdersOf(view kv.View, body rows.SharedBody) (int64, error) {
@@ -40,7 +41,7 @@ func sharedBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
 	return rows.DecodeRefs(v.Data)
 }
 
-// unheldBlobs returns the blobs of object data if the object data has no holder.
+// unheldBlobs returns the blobs of shared data that has no references left.
 func unheldBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
 	if n, err := holdersOf(view, body); n != 0 || err != nil {
 		return nil, err

@@ -23,14 +23,14 @@ import (
 type Objects interface {
 	// Bucket returns a bucket with its current rules, or an error of kind errs.NotFound.
 	Bucket(ctx context.Context, name string) (*Bucket, error)
-	// Apply reads the version of each item again and does what Item.Action then says. All items are in one shard. The
+	// Apply reads the version of each item again and applies the resulting Item.Action. All items are in one shard. The
 	// result counts what was committed, even if there is an error.
 	Apply(ctx context.Context, b *Bucket, items []Item) (Result, error)
 	// AbortUpload aborts the upload of an item. It is not an error if the upload has ended.
 	AbortUpload(ctx context.Context, b *Bucket, item Item) (Result, error)
 }
 
-// Bucket is what a pass needs to know about a bucket.
+// Bucket holds the bucket settings that a lifecycle pass needs.
 type Bucket struct {
 	Name    string
 	Account string
@@ -50,7 +50,7 @@ type Item struct {
 	since time.Time // when the version became noncurrent
 }
 
-// Action returns what the rules require for the item's version r. rules may be nil.
+// Action returns the action that the rules require for the item's version r. rules may be nil.
 func (i Item) Action(rules *bucketconfig.Lifecycle, now kv.Time, r *rows.Version) bucketconfig.Action {
 	if rules == nil || now.Doubt != nil {
 		return bucketconfig.Action{}
@@ -65,7 +65,7 @@ func (i Item) Action(rules *bucketconfig.Lifecycle, now kv.Time, r *rows.Version
 	return rules.Evaluate(i.day, now.Earliest, v)
 }
 
-// Result counts what was done by lifecycle rules.
+// Result counts the lifecycle actions taken.
 type Result struct {
 	Buckets      int64
 	Versions     int64 // versions examined

@@ -41,7 +41,7 @@ type Worker struct {
 // New returns a worker that does nothing until Run or RunOnce is called.
 func New(cfg Config) *Worker { return &Worker{cfg: cfg, passLock: make(chan struct{}, 1)} }
 
-// Totals returns what was done since the start.
+// Totals returns the lifecycle action counts since startup.
 func (w *Worker) Totals() Result {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -40,7 +40,7 @@ type Publisher interface {
 	Publish(ctx context.Context, from Source, arn string, message []byte) error
 }
 
-// Source is the resource that a message is about. The policy of a queue or a topic may ask for it.
+// Source is the resource that a message is about. The policy of a queue or a topic may have a condition on it.
 type Source struct {
 	Account, ARN string
 	Subject      string // subject of the message, for a topic
@@ -50,7 +50,7 @@ func (b *Bucket) source() Source {
 	return Source{b.Account, "arn:aws:s3:::" + b.Name, "Amazon S3 Notification"}
 }
 
-// Bucket is what messages need to know about a bucket.
+// Bucket holds the bucket information that notifications need.
 type Bucket struct {
 	Name, Region         string
 	Account, CanonicalID string // account and canonical ID of the owner

@@ -50,7 +50,7 @@ type Outbox struct {
 // New returns the outbox of a store.
 func New(store kv.Store) *Outbox { return &Outbox{store: store, wake: make(chan struct{}, 1)} }
 
-// Queue names the queue of one receiver of one bucket.
+// Queue identifies the queue for one bucket and one receiver.
 type Queue struct {
 	Bucket   rows.BucketID
 	Kind     Kind

@@ -39,7 +39,7 @@ type Entry struct {
 
 // Handler does the work of one kind of queue.
 type Handler interface {
-	// Deliver does what an entry asks for. It may be called more than once for the same entry.
+	// Deliver processes an entry. It may be called more than once for the same entry.
 	Deliver(ctx context.Context, e *Entry) error
 }
 
@@ -132,7 +132,7 @@ func (w *Worker) account(ctx context.Context, q shardQueue) (string, error) {
 	return w.cfg.Owner(ctx, q.Bucket)
 }
 
-// recount takes at most a hundredth of the time, because all nodes count the same entries.
+// recount counts the queued entries. It uses at most 1% of the time, because all nodes count the same entries.
 func (w *Worker) recount(ctx context.Context, _ controller.Singleton) (_ controller.Result, err error) {
 	started := time.Now()
 	if !kv.Alone(w.outbox.store) {

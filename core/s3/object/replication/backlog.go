@@ -26,7 +26,7 @@ func flowOf(b *Bucket, e *outbox.Entry) Flow {
 	return Flow{b.Owner.AccountID, b.Name, e.Receiver, e.Rule}
 }
 
-// Backlog is what the destination of a Flow does not have.
+// Backlog describes the versions that have not yet reached a Flow's destination.
 type Backlog struct {
 	Flow
 	Counts
@@ -106,7 +106,7 @@ type Totals struct {
 	Refusals int64 // since the start
 }
 
-// activity is what this node remembers of its deliveries.
+// activity holds this node's in-memory delivery statistics.
 type activity struct {
 	mu      sync.Mutex
 	samples map[Flow]Sample
@@ -114,7 +114,7 @@ type activity struct {
 	totals  Totals
 }
 
-// note takes the result of an attempt.
+// note records the result of an attempt.
 func (a *activity) note(b *Bucket, e *outbox.Entry, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -162,7 +162,7 @@ func (w *Worker) Samples(ctx context.Context) (map[Flow]Sample, error) {
 	return samples, nil
 }
 
-// Totals does no I/O.
+// Totals returns the cumulative replication counts. It does no I/O.
 func (w *Worker) Totals() Totals {
 	w.activity.mu.Lock()
 	defer w.activity.mu.Unlock()

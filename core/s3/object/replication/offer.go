@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// Step describes what the destination does with an Offer. Each step can be repeated.
+// Step is the operation that the destination performs for an Offer. Each step can be repeated.
 type Step string
 
 // The steps.
@@ -56,7 +56,7 @@ type Annotation struct {
 	Sums []checksum.Value
 }
 
-// State is what a destination has of a version.
+// State is the state of a version at a destination.
 type State string
 
 // The states.
@@ -64,7 +64,7 @@ const (
 	Equal     State = "equal"     // the source has nothing to add
 	Missing   State = "missing"   // the destination lacks the version
 	Different State = "different" // the destination lacks a change of the tags, the ACL or the lock, or annotations
-	Refused   State = "refused"   // the destination takes no such replica, or the role lacks a permission
+	Refused   State = "refused"   // the destination rejects this kind of replica, or the role lacks a permission
 	Excluded  State = "excluded"  // a rule selects the version, but not its method of encryption
 	Unknown   State = "unknown"   // the ID that the version has at a target was not recorded
 	Conflict  State = "conflict"  // the object is current on one side, and behind a delete marker on the other
@@ -79,8 +79,8 @@ type Receipt struct {
 	Conflict bool `json:",omitempty"`
 }
 
-// Record is what a replica has in common with its original. It travels in the stored form, because headers need not be
-// UTF-8.
+// Record is the metadata that a replica shares with its original. It is sent in the stored form, because headers need
+// not be UTF-8.
 type Record struct{ rows.Version }
 
 // RecordOf omits everything that is valid only in v's own region: where the object data is, its key and its owner.

@@ -26,8 +26,8 @@ type Peer interface {
 // roleNotAllowed is the reason of a denial that no policy demands. The role may just not have followed yet.
 const roleNotAllowed errs.Reason = "ReplicationRoleNotAllowed"
 
-// Receive takes an offer that the paired region makes for a shared account. The offer is untrusted: the bucket must be
-// the account's, and the role needs its permissions by the policies of this region.
+// Receive handles a replication offer from the paired region for a shared account. The offer is untrusted: the bucket
+// must be the account's, and the role must be authorized by the policies of this region.
 func (w *Worker) Receive(ctx context.Context, account string, o *Offer, body io.Reader) (*Receipt, error) {
 	const maxName = 2048
 	if max(len(o.Source), len(o.Role), len(o.Bucket), len(o.Key), len(o.KMSKey)) > maxName {
@@ -72,7 +72,7 @@ func (w *Worker) Receive(ctx context.Context, account string, o *Offer, body io.
 	return w.accept(ctx, &Acceptance{Offer: o, To: to, Writer: who, FromPeer: true}, body)
 }
 
-// accept passes an authorized offer to a bucket of this store.
+// accept passes an authorized offer to a local bucket.
 func (w *Worker) accept(ctx context.Context, a *Acceptance, body io.Reader) (_ *Receipt, err error) {
 	if w.cfg.Peer != nil && a.Record.Detail.Hold != 0 {
 		if a.KeepHold, err = w.cfg.Peer.Guarded(ctx, a.To.Owner.AccountID); err != nil {
@@ -82,7 +82,7 @@ func (w *Worker) accept(ctx context.Context, a *Acceptance, body io.Reader) (_ *
 	return w.cfg.Objects.Accept(ctx, a, body)
 }
 
-// sendToPeer makes an offer to the paired region. A failure that may pass counts as the server's, so that the status
+// sendToPeer sends an offer to the paired region. A transient failure counts as a server error, so that the status
 // shows it.
 func (t *transfer) sendToPeer(ctx context.Context, body io.Reader) (*Receipt, error) {
 	if t.cfg.Peer == nil {
@@ -124,7 +124,7 @@ func (w *Worker) checkPeer(ctx context.Context, b *Bucket, r *bucketconfig.Repli
 	return false, &errs.E{Kind: errs.Unavailable, Msg: "The paired region cannot be asked for the bucket.", Err: err}
 }
 
-// replicatesToPeer reports whether a present rule names a bucket of the paired region.
+// replicatesToPeer reports whether a current rule targets a bucket in the paired region.
 func (b *Bucket) replicatesToPeer(name string) bool {
 	return b.Config != nil && slices.ContainsFunc(b.Config.Rules, func(r bucketconfig.ReplicationRule) bool {
 		return r.Peer && r.Destination() == name

@@ -63,8 +63,8 @@ const ActionReadVersion = "s3:GetObjectVersionForReplication"
 
 const arnPrefix = "arn:aws:s3:::"
 
-// principals returns the principals whose permissions a configuration needs. All of them must be allowed to do
-// something, and the first one does it.
+// principals returns the principals whose permissions a configuration needs. All of them must be allowed to perform an
+// action, which then runs as the first one.
 //
 // Old configurations do not name the principal that put them. They use the permissions of the root user of the bucket's
 // account. Every user who may put a configuration must then also have the permission, so that no user gains permissions
@@ -94,7 +94,7 @@ func (w *Worker) principals(ctx context.Context, b *Bucket, conf *StoredConfig) 
 	return all, err
 }
 
-// allowEach returns nil if all principals may do what q asks.
+// allowEach returns nil if all principals are authorized for q.
 func allowEach(ctx context.Context, who []iam.Principal, b *Bucket, q Access) error {
 	for i := range who {
 		if err := b.Authorize(ctx, &who[i], q); err != nil {
@@ -150,8 +150,8 @@ func (o *Offer) action() string {
 	return actReplicateObject
 }
 
-// keepTagsIf takes the decision on a permission for tags. As in Amazon S3, a denial replicates the version without
-// tags.
+// keepTagsIf applies the result of the permission check for tags. As in Amazon S3, a denial replicates the version
+// without tags.
 func (o *Offer) keepTagsIf(decision error) error {
 	if errs.KindOf(decision) != errs.Denied {
 		return decision
@@ -181,8 +181,8 @@ func (t *transfer) allowAtDestination(ctx context.Context, action string) error 
 	return nil
 }
 
-// authorizeAnnotation follows authorize. The permissions for an object include its annotations, unless a policy denies
-// them. Source: S3 User Guide, "Replicating annotations".
+// authorizeAnnotation must be called after authorize. The permissions for an object include its annotations, unless a
+// policy denies them. Source: S3 User Guide, "Replicating annotations".
 func (t *transfer) authorizeAnnotation(ctx context.Context) error {
 	return cmp.Or(unlessImplicit(t.allowAtSource(ctx, actReadReplicatedAnnotation)),
 		unlessImplicit(t.allowAtDestination(ctx, actReplicateAnnotation)))

@@ -13,7 +13,7 @@ import (
 // ErrRefused means that a destination refuses a replica, and that trying again will not help.
 var ErrRefused = errors.New("replication: the destination refuses replicas")
 
-// Replicator writes to buckets of other stores. It knows them by names that the operator has configured.
+// Replicator writes to buckets on external S3 servers, which are identified by operator-configured target names.
 type Replicator interface {
 	// Knows reports whether a destination exists and the account may use it.
 	Knows(ctx context.Context, to RemoteBucket) (bool, error)

@@ -36,7 +36,7 @@ type Objects interface {
 	// key begin with the current one, even if the position is within the key.
 	Versions(ctx context.Context, b *Bucket, from Position, limit int) ([][]*Version, *Position, error)
 
-	// Accept executes an offer in a bucket of this store.
+	// Accept applies an Offer (a request to store or update a replica) to a local bucket.
 	Accept(ctx context.Context, a *Acceptance, body io.Reader) (*Receipt, error)
 
 	// Open describes v for another store, without tags, lock and key ID. The caller must close the body.
@@ -51,7 +51,7 @@ type Objects interface {
 	RecordResult(ctx context.Context, b *Bucket, e *outbox.Entry, r Result) error
 	// Enqueue adds entries for v to the queue of a destination.
 	Enqueue(ctx context.Context, b *Bucket, v *Version, destination string, what Resend) error
-	// ForgetRefusals ends the failures of v at the destinations for which no rule selects v any more.
+	// ForgetRefusals clears v's replication failures at the destinations for which no rule selects v any more.
 	ForgetRefusals(ctx context.Context, b *Bucket, v *Version) error
 	// Survey reads the queues of a scope.
 	Survey(ctx context.Context, scope Scope, visitor outbox.Visitor) error
@@ -84,7 +84,7 @@ type Authority interface {
 	AssumeServiceRole(ctx context.Context, a iam.ServiceRole) (iam.Credential, error)
 }
 
-// Bucket is what the worker needs to know about a bucket of this store.
+// Bucket holds the worker's view of a local bucket.
 type Bucket struct {
 	Name      string
 	ID        rows.BucketID
@@ -126,7 +126,7 @@ type Access struct {
 	Offer                *Offer // what is to be written, or nil
 }
 
-// Acceptance is an authorized offer to a bucket of this store.
+// Acceptance is an Offer that has been authorized for a local bucket.
 type Acceptance struct {
 	*Offer
 	To       *Bucket

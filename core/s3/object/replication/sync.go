@@ -15,7 +15,7 @@ const (
 	maxDifferences = 20  // maximum number of differences that a SyncPage names
 )
 
-// Position is a place among the versions of a bucket. The zero value is the beginning.
+// Position is a cursor into the versions of a bucket. The zero value is the beginning.
 type Position struct {
 	Key    string `json:"key"`
 	Before string `json:"before,omitempty"` // only versions of Key that are older than this ID remain
@@ -29,7 +29,7 @@ type SyncPage struct {
 	Next        *Position       `json:"next"`        // nil on the last page
 }
 
-// Difference describes what one destination has of one version.
+// Difference describes the state of one version at one destination.
 type Difference struct {
 	Destination string `json:"destination"`
 	Key         string `json:"key"`
@@ -38,7 +38,7 @@ type Difference struct {
 	Reason      string `json:"reason,omitempty"`
 }
 
-// comparison is a Difference with what is needed to remove the difference.
+// comparison is a Difference with the data needed to resolve it.
 type comparison struct {
 	Difference
 	Resend
@@ -49,7 +49,7 @@ type comparison struct {
 
 // SyncOptions say what Sync changes. With the zero value it only compares.
 type SyncOptions struct {
-	Send bool `json:"send"` // enqueue what a destination lacks
+	Send bool `json:"send"` // enqueue the versions that a destination is missing
 	// DeleteMarkers includes the delete markers that would hide a current object at a destination.
 	DeleteMarkers bool `json:"deleteMarkers,omitempty"`
 }

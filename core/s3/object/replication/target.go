@@ -25,7 +25,8 @@ func (t *transfer) targetVersion() string {
 	return t.version.Stored.Detail.TargetVersions[t.rule.Destination()]
 }
 
-// atTarget names a replica. It reports false if the replica cannot be told from the other versions of its key.
+// atTarget identifies a replica at an external target. It reports false if the replica cannot be distinguished from the
+// other versions of its key.
 func (t *transfer) atTarget(id string) (RemoteVersion, bool) {
 	if id == rows.NullVersion {
 		id = ""
@@ -96,7 +97,8 @@ func (t *transfer) updateAtTarget(ctx context.Context, id string) error {
 	return t.cfg.Remote.TagReplica(ctx, at, tagging.FromPairs(v.Tags))
 }
 
-// compareAtTarget also returns the ID of the replica, if there is one.
+// compareAtTarget compares a version with its replica at an external target, and returns the ID of the replica, if
+// there is one.
 func (t *transfer) compareAtTarget(ctx context.Context) (State, string, error) {
 	v, id := t.version, t.targetVersion()
 	at, found := t.atTarget(id)

@@ -44,7 +44,7 @@ func (t *transfer) describe() (err error) {
 	return err
 }
 
-// deliver does what an entry asks for. It returns the ID that the replica has at a target.
+// deliver processes an outbox entry. It returns the ID that the replica has at a target.
 func (t *transfer) deliver(ctx context.Context, e *outbox.Entry) (string, error) {
 	event, v := bucketconfig.Event(e.Event), t.version
 	switch {
@@ -85,7 +85,7 @@ func (t *transfer) put(ctx context.Context) error {
 	return body.end(err)
 }
 
-// send makes the offer to a bucket of this store or of the paired region.
+// send delivers the offer to a local bucket or to the paired region.
 func (t *transfer) send(ctx context.Context, step Step, body io.Reader) (*Receipt, error) {
 	t.offer.Step = step
 	if t.rule.Peer {

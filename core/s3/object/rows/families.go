@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// families says whose budget this package's rows in the control shard count for.
+// families declares which account's metadata budget each of this package's control shard rows is charged to.
 func families() []controlstore.Family {
 	bucket := func(key, _ []byte) []byte {
 		d := keys.Decode(key[len(CtlConfig):])

@@ -76,7 +76,7 @@ type BackRef struct {
 	Key        string
 }
 
-// annotationSchema is the schema byte of back references of annotations. A program that does not know it returns an
+// annotationSchema is the schema byte of back references of annotations. A release that does not know it returns an
 // error, and so keeps the blob.
 const annotationSchema = 2
 

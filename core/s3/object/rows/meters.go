@@ -18,7 +18,7 @@ const (
 // nothing runs when it expires.
 const RestoredCopy = "RestoredCopy-ByteDays"
 
-// Metered returns what the usage of a bucket belongs to.
+// Metered returns the billing resource for a bucket.
 func Metered(account, bucket string) meter.Resource {
 	return meter.Resource{Account: account, Service: "s3", ID: bucket}
 }
@@ -44,7 +44,7 @@ func (b *Bucket) tagSet() tags.Set {
 	return opt.Map(tagging.FromPairs(b.Tags), func(t tagging.Tag) tags.Tag { return tags.Tag(t) })
 }
 
-// meterBucket reads no level: the bytes of a bucket are the sum of deltas.
+// meterBucket meters a bucket row. It reports no storage level, because bucket size is metered through deltas.
 func meterBucket(name string, value []byte) (meter.Reading, error) {
 	var b Bucket
 	err := Decode(value, &b)

@@ -4,7 +4,7 @@ package rows
 
 //msgp:limit arrays:65536 maps:1024
 
-// The records below are stored as MessagePack maps with short names. Programs that do not know a new field skip it. If
+// The records below are stored as MessagePack maps with short names. Releases that do not know a new field skip it. If
 // they must not do that, the change needs a new schema byte, which is in front of the record.
 
 // Detail is the part of a version's record that listings do not need.
@@ -64,7 +64,7 @@ type AnnotationSet struct {
 	ID    []byte `msg:"i"`           // version ID in the keys of their rows
 	Key   string `msg:"k,omitempty"` // object key in the keys of their rows, if the object was renamed since
 	Count int    `msg:"n"`
-	Bytes int64  `msg:"b"` // what they count for in quotas
+	Bytes int64  `msg:"b"` // their size for quota purposes
 }
 
 // Bucket is the record of a bucket in the control shard.

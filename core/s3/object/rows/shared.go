@@ -23,9 +23,9 @@ const (
 // BlobsKey returns the key of the row with the references of all blobs of the object data.
 func (s SharedBody) BlobsKey() []byte { return append([]byte(s), SharedBlobs) }
 
-// HoldersKey returns the key of a counter with the negated number of the object data's holders. The number is negated
-// because the metadata store has only a condition for an upper limit. Once the counter is 0, the data gets no holder
-// again.
+// HoldersKey returns the key of a counter with the negated reference count of shared object data. The number is negated
+// because the metadata store has only a condition for an upper limit. Once the counter is 0, the data can never be
+// referenced again.
 func (s SharedBody) HoldersKey() []byte { return append([]byte(s), sharedHolders) }
 
 // DecodeHolders returns the number of holders, given the value of the row HoldersKey.
@@ -34,10 +34,10 @@ func DecodeHolders(value []byte) (int64, error) {
 	return -n, err
 }
 
-// AddHolder makes b add a holder to the object data.
+// AddHolder increments the shared data's reference count in b.
 func (s SharedBody) AddHolder(b *kv.Batch) { b.Add(s.HoldersKey(), -1) }
 
-// ReleaseHolder makes b remove a holder from the object data.
+// ReleaseHolder decrements the shared data's reference count in b.
 func (s SharedBody) ReleaseHolder(b *kv.Batch) { b.Add(s.HoldersKey(), 1) }
 
 // IfHoldersBefore adds the condition that the object data has exactly n holders before b is applied.

@@ -29,8 +29,8 @@ const (
 	flagsKnown = 1<<iota - 1
 )
 
-// Version describes one version of an object. Its encoding begins with what listings show, so that listings need not
-// decode the rest:
+// Version describes one version of an object. Its encoding begins with the fields that listings show, so that listings
+// need not decode the rest:
 //
 //	schema | flags | ID | size | modified | class | MD5 | parts | owner | checksums | import | null below | upload | shared | cold | detail
 //
@@ -138,7 +138,7 @@ func (r *Version) openFlags(data []byte) (Decoder, error) {
 	return w, nil
 }
 
-// DecodeSummary decodes what listings show, and returns the reader for the rest. The record refers to data.
+// DecodeSummary decodes the fields that listings show, and returns the reader for the rest. The record refers to data.
 func (r *Version) DecodeSummary(data []byte) (Decoder, error) {
 	w, err := r.openFlags(data)
 	if err != nil {

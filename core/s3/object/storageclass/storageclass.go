@@ -64,7 +64,7 @@ var usageTypes = [Count]string{
 	8: "TimedStorage-GIR-ByteHrs",
 }
 
-// UsageType returns what AWS's bills call the bytes of a storage class.
+// UsageType returns the AWS billing usage type for a storage class.
 func UsageType(class uint8) string {
 	if int(class) < Count && usageTypes[class] != "" {
 		return usageTypes[class]

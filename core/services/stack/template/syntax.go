@@ -159,7 +159,7 @@ func (a *allowance) decodeMapping(n *yaml.Node, depth int) (Object, error) {
 	return out, nil
 }
 
-// Line returns the line of the value at a path of member names and list indexes. If the text has no such value, because
+// Line returns the line of the value at a path of field names and list indexes. If the text has no such value, because
 // a function or a transform makes the value, Line returns the line of the nearest ancestor.
 func (t *Template) Line(path ...string) int {
 	n, line := t.syntax, t.syntax.Line

@@ -110,7 +110,7 @@ func (t *Template) checkSection(section, noun string, most int, check func(strin
 	return nil
 }
 
-// unknownMember returns the printable name of a member that is not among known, or "".
+// unknownMember returns the printable name of a field that is not among known, or "".
 func unknownMember(o Object, known ...string) string {
 	for _, name := range Names(o) {
 		if !slices.Contains(known, name) {

@@ -146,7 +146,7 @@ func (e *expander) expand(v any, variables map[string]string, depth int) (any, e
 	return out, nil
 }
 
-// expandMember returns the objects whose members replace a member.
+// expandMember returns the objects whose fields replace a field.
 func (e *expander) expandMember(name string, v any, variables map[string]string, depth int) (parts []any, _ error) {
 	if strings.HasPrefix(name, "Fn::ForEach::") {
 		e.left -= allowance(len(name) + Size(v))

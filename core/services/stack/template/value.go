@@ -23,7 +23,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Object is a value with members.
+// Object is a value with fields.
 type Object = map[string]any
 
 // Opaque represents a value that cannot or may not be shown. A function of an opaque value is opaque.
@@ -80,7 +80,7 @@ func List(v any) []any {
 	return []any{v}
 }
 
-// Member returns the value at a path of member names, or nil.
+// Member returns the value at a path of field names, or nil.
 func Member(v any, path ...string) any {
 	for _, name := range path {
 		o, _ := v.(Object)
