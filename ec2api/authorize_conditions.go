@@ -209,7 +209,7 @@ func attributeKeys(c *Call, p *permission) ec2policy.Keys {
 				name = "CreateVolumePermission"
 			}
 		default:
-			// The first type of the action's resources is that of the resource which is changed.
+			// The action's first resource type is the one that it modifies.
 			if len(p.named) > 0 && slices.Contains(p.named, namedResource{p.named[0].kind, name}) {
 				continue
 			}

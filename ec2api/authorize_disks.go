@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 )
 
-// requestedVolume returns what CreateVolume or ImportVolume asks for.
+// requestedVolume returns the volume that CreateVolume or ImportVolume requests.
 func requestedVolume(c *Call) compute.DiskRequest {
 	number := func(names ...string) *int {
 		n, _ := strconv.Atoi(c.first(names...)) // the decoder refuses what is not a number

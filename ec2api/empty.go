@@ -45,8 +45,8 @@ func empty(name string) action {
 	})
 }
 
-// always returns the row of an action that reads a setting which cannot be changed on this server. {account} and
-// {region} are replaced by those of the caller.
+// always returns the action table entry for an action that reads a setting which cannot be changed on this server.
+// {account} and {region} are replaced by the caller's values.
 func always(name, xml string) action {
 	return untypedAction(name, noteConstant, func(_ *model.UntypedAction, s *Server, c *Call) (result, error) {
 		return fixed(strings.NewReplacer("{account}", c.Account(), "{region}", s.cfg.Region).Replace(xml)), nil

@@ -33,7 +33,8 @@ func (s *Server) exportImage(
 	if err != nil {
 		return nil, err
 	}
-	// At AWS an export needs no right of EBS, but it must not give the blocks to a caller who is denied them.
+	// In AWS, an export needs no EBS permission. But it must not expose blocks to a caller who is explicitly denied
+	// them.
 	if err := s.cfg.Policy.AuthorizeBlocks(ctx, s.caller(c), t.Image, true); err != nil {
 		return nil, s.encodeDenial(c, err)
 	}

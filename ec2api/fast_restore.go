@@ -69,7 +69,7 @@ func (s *Server) setFastRestores(
 	return all, nil
 }
 
-// enableFastSnapshotRestores lets hosts cache snapshots, so that volumes created from them need not be filled.
+// enableFastSnapshotRestores lets hosts cache snapshots, so that volumes created from them need not be initialized.
 func (s *Server) enableFastSnapshotRestores(
 	ctx context.Context, c *Call, in *model.EnableFastSnapshotRestoresRequest,
 ) (*model.EnableFastSnapshotRestoresResult, error) {

@@ -116,8 +116,8 @@ func (s *Server) describeFleets(
 	return &model.DescribeFleetsResult{Fleets: page, NextToken: next}, err
 }
 
-// deleteFleets ends fleets. To terminate their instances, the caller also needs permission for that. The codes are
-// those of the EC2 User Guide, "Troubleshoot when a fleet fails to delete".
+// deleteFleets deletes fleets. To terminate their instances, the caller also needs permission for that. The codes are
+// from the EC2 User Guide, "Troubleshoot when a fleet fails to delete".
 func (s *Server) deleteFleets(
 	ctx context.Context, c *Call, in *model.DeleteFleetsRequest,
 ) (*model.DeleteFleetsResult, error) {

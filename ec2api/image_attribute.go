@@ -239,7 +239,7 @@ func (s *Server) enableImageDeregistrationProtection(
 	return &model.EnableImageDeregistrationProtectionResult{Return: &state}, err
 }
 
-// disableImageDeregistrationProtection ends the protection of an image, at once or after its cooldown.
+// disableImageDeregistrationProtection disables the protection of an image, at once or after its cooldown.
 func (s *Server) disableImageDeregistrationProtection(
 	ctx context.Context, c *Call, in *model.DisableImageDeregistrationProtectionRequest,
 ) (*model.DisableImageDeregistrationProtectionResult, error) {

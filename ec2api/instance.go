@@ -315,7 +315,7 @@ type reservations struct {
 	cache     *responseCache
 }
 
-// EncodeXML writes the members of the result.
+// EncodeXML writes the fields of the result.
 func (r *reservations) EncodeXML(w *queryxml.Writer) {
 	if len(r.list) == 0 {
 		w.Empty("reservationSet")

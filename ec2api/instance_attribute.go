@@ -219,7 +219,7 @@ func (s *Server) resetInstanceAttribute(
 			SourceDestCheck: &model.AttributeBooleanValue{Value: new(true)},
 		})
 	case "kernel", "ramdisk":
-		return &model.Done{}, nil // always those of the image
+		return &model.Done{}, nil // these always come from the image
 	default:
 		return nil, queryerr.New(queryerr.InvalidParameterValue,
 			"Value (%s) for parameter attribute is invalid. Only kernel, ramdisk and sourceDestCheck can be reset.",

@@ -57,7 +57,7 @@ func rebootMigration(i *records.Instance) string {
 	return "default"
 }
 
-// modifyInstanceCPUOptions chooses the processors that a stopped instance gets at its next start.
+// modifyInstanceCPUOptions sets the CPU options that a stopped instance gets at its next start.
 func (s *Server) modifyInstanceCPUOptions(
 	ctx context.Context, c *Call, in *model.ModifyInstanceCpuOptionsRequest,
 ) (*model.ModifyInstanceCpuOptionsResult, error) {

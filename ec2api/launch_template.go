@@ -68,7 +68,7 @@ func encodeTemplate(t launchtemplate.Template) *model.LaunchTemplate {
 	}
 }
 
-// encodeTemplateVersion returns a version. With resolveAlias, it shows the image that a parameter stands for.
+// encodeTemplateVersion returns a version. With resolveAlias, it shows the image that an SSM parameter resolves to.
 func (s *Server) encodeTemplateVersion(
 	ctx context.Context, c *Call, t launchtemplate.Template, v launchtemplate.Version, resolveAlias *bool,
 ) (*model.LaunchTemplateVersion, error) {
@@ -90,7 +90,7 @@ func (s *Server) encodeTemplateVersion(
 	return out, copyMembers(&out.LaunchTemplateData, data)
 }
 
-// copyMembers copies the members of the same names. The model has each structure of a launch under several types.
+// copyMembers copies the fields of the same names. The model has each structure of a launch under several types.
 func copyMembers(to, from any) error {
 	text, err := json.Marshal(from)
 	if err != nil {

@@ -173,7 +173,7 @@ func (l pager[P]) stream(c *Call) (page []P, next *string, err error) {
 	return page, next, cmp.Or(err, match.Err())
 }
 
-// maxSelective is for how many filters of a request source.selective is asked.
+// maxSelective limits how many of a request's filters are passed to source.selective.
 const maxSelective = 4
 
 // indexedIDs returns the sorted IDs of items that can match the filters, from the index that returns the fewest. It

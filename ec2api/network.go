@@ -28,8 +28,8 @@ func (s *Server) tagsOf(ctx context.Context, c *Call, k ids.Kind) (map[string]ta
 	return tags.All(v, c.Account(), string(k)+"-")
 }
 
-// described does what every Describe action for a network resource needs first: it creates the default VPC if
-// necessary, and returns the tags.
+// described prepares a Describe action for network resources: it creates the default VPC if necessary, and returns the
+// tags.
 func (s *Server) described(ctx context.Context, c *Call, k ids.Kind) (map[string]tags.Set, error) {
 	if err := s.ensure(ctx, c); err != nil {
 		return nil, err

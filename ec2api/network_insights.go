@@ -86,7 +86,7 @@ func (x *insightsCodec) decodeFilter(param string, in model.PathRequestFilter) r
 	}
 }
 
-// createNetworkInsightsPath stores what Reachability Analyzer is to look for.
+// createNetworkInsightsPath stores a path for Reachability Analyzer to analyze.
 func (s *Server) createNetworkInsightsPath(
 	ctx context.Context, c *Call, in *model.CreateNetworkInsightsPathRequest,
 ) (_ *model.CreateNetworkInsightsPathResult, err error) {

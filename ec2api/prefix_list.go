@@ -127,7 +127,7 @@ var serviceListFilters = filter.Set[model.PrefixList]{
 	Fields: filter.Fields[model.PrefixList](filterNames("DescribePrefixLists"), nil),
 }
 
-// describePrefixLists lists the prefix lists of services, which is only that of S3.
+// describePrefixLists lists the service prefix lists. Only S3 has one.
 func (s *Server) describePrefixLists(
 	_ context.Context, c *Call, in *model.DescribePrefixListsRequest,
 ) (*model.DescribePrefixListsResult, error) {

@@ -10,9 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// recordSource wraps the iterator each as a source for a listing. owners are those of the
-// request, where "self" is the caller's account; nil means all. show returns the form of a record in responses, or
-// false to treat the record as absent.
+// recordSource wraps the iterator each as a source for a listing. owners come from the request, where "self" is the
+// caller's account; nil means all. show returns the form of a record in responses, or false to treat the record as
+// absent.
 func recordSource[R, T any](
 	ctx context.Context, c *Call, owners []string,
 	each func(context.Context, records.Selection, func(R, tags.Set) bool) error, show func(R, tags.Set) (T, bool),

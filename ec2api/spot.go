@@ -123,8 +123,8 @@ func (c *Call) encodeSpotRequest(f *fleet.Fleet) (model.SpotInstanceRequest, err
 	return out, err
 }
 
-// spotStatus returns the state and the status of a Spot request, whose latest instance is last. The codes are those of
-// the EC2 User Guide, "Get the status of a Spot Instance request".
+// spotStatus returns the state and the status of a Spot request, whose latest instance is last. The codes are from the
+// EC2 User Guide, "Get the status of a Spot Instance request".
 func spotStatus(f *fleet.Fleet, last fleet.Member) (state, code, message string) {
 	alive := last.ID != "" && !last.Leaving
 	switch {
@@ -159,7 +159,7 @@ func (s *Server) describeSpotInstanceRequests(
 	return &model.DescribeSpotInstanceRequestsResult{SpotInstanceRequests: page, NextToken: next}, err
 }
 
-// cancelSpotInstanceRequests ends requests, and leaves their instances as they are.
+// cancelSpotInstanceRequests cancels Spot requests without terminating their instances.
 func (s *Server) cancelSpotInstanceRequests(
 	ctx context.Context, c *Call, in *model.CancelSpotInstanceRequestsRequest,
 ) (*model.CancelSpotInstanceRequestsResult, error) {

@@ -115,7 +115,7 @@ func (s *Server) createDefaultVpc(
 	return &model.CreateDefaultVpcResult{Vpc: s.newVPC(v, nil)}, nil
 }
 
-// deleteVpc deletes a VPC that contains only what was created with it.
+// deleteVpc deletes a VPC that contains only its default resources.
 func (s *Server) deleteVpc(ctx context.Context, c *Call, in *model.DeleteVpcRequest) (*model.Done, error) {
 	return done(s.network.DeleteVPC(ctx, c.Account(), opt.Value(in.VpcId)))
 }
