@@ -76,7 +76,7 @@ type Driver interface {
 	// replaces the saved first disk; the other disks must have the saved serials. All disks must have the same content
 	// as when the state was saved. Interfaces that were not saved are attached. Restore returns ErrInvalid if the state
 	// is damaged or does not match s. After an error, or if the call was interrupted, the caller must destroy the VM.
-	// The VM keeps its saved processors and board. With a MemoryFile, those must be what Define would give it.
+	// The VM keeps its saved CPUs and board. With a MemoryFile, those must be what Define would give it.
 	Restore(ctx context.Context, s *Spec, r io.Reader) error
 	// Migrate is like Save, but the guest runs until nearly all of the state is written, and is slowed down if it
 	// changes its memory faster than the memory is written. If the emulator would lose some of those changes, the guest
@@ -242,7 +242,7 @@ type VM struct {
 type Hardware struct {
 	Accel       Accel
 	MachineType string
-	CPUModel    string // empty if the guest sees the host's own processor
+	CPUModel    string // empty if the guest sees the host's own CPU
 	Queues      int    // queues of each network interface; 0 means 1
 }
 
@@ -278,7 +278,7 @@ type Event struct {
 
 // Capacity is what the host has for VMs.
 type Capacity struct {
-	VCPUs      int    // online processors of the host
+	VCPUs      int    // online CPUs of the host
 	Memory     int64  // total memory of the host in bytes
 	MemoryFree int64  // bytes that are available for VMs now
 	Arch       string // architecture of the guests: x86_64 or aarch64
@@ -292,7 +292,7 @@ type Accel string
 
 // The ways to execute guests.
 const (
-	AccelKVM  Accel = "kvm"  // by the processor, with hardware virtualisation
+	AccelKVM  Accel = "kvm"  // by the CPU, with hardware virtualisation
 	AccelTCG  Accel = "tcg"  // by the emulator, about 20 times slower
 	AccelNone Accel = "none" // not at all: the in-memory driver
 )

@@ -32,13 +32,13 @@ type Spec struct {
 	Name string
 	// UUID is the UUID that the guest reads from its firmware. [UUIDFor] derives one from a name.
 	UUID string
-	// Account describes which VMs share a control group, and with it a share of the host's processors. It may be empty.
+	// Account describes which VMs share a control group, and with it a share of the host's CPUs. It may be empty.
 	Account string
-	// VCPUs is the number of virtual processors.
+	// VCPUs is the number of virtual CPUs.
 	VCPUs int
-	// ThreadsPerCore, if set, arranges the processors as the cores of one socket. It must divide VCPUs.
+	// ThreadsPerCore, if set, arranges the CPUs as the cores of one socket. It must divide VCPUs.
 	ThreadsPerCore int
-	// Nested gives the guest the processor's virtualization extensions (svm or vmx).
+	// Nested gives the guest the CPU's virtualization extensions (svm or vmx).
 	Nested bool
 	// Memory is the memory size in bytes, a multiple of 1 MiB.
 	Memory int64
@@ -176,8 +176,7 @@ type NIC struct {
 	Queues int
 }
 
-// QueuesFor returns how many pairs of queues the interfaces of a new VM get: one for each processor, up to EC2's usual
-// 8.
+// QueuesFor returns how many pairs of queues the interfaces of a new VM get: one for each CPU, up to EC2's usual 8.
 func QueuesFor(vcpus int) int { return min(vcpus, 8) }
 
 var (

@@ -1,5 +1,5 @@
 // Package cgroup gives the processes of each account on a host one control group, so that busy accounts get equal
-// shares of the processors, however many emulators and proxies they run.
+// shares of the CPUs, however many emulators and proxies they run.
 //
 // libvirt puts an emulator into the "partition" that its VM names. With systemd-machined, a partition is a slice, which
 // systemd makes when it is needed. Otherwise it is a directory below /sys/fs/cgroup/machine that must exist, and this
@@ -99,7 +99,7 @@ func (t *Tree) findHierarchies() {
 	}
 }
 
-// makeGroup makes a group in all hierarchies, and lets its children have shares of the processors.
+// makeGroup makes a group in all hierarchies, and lets its children have shares of the CPUs.
 func (t *Tree) makeGroup(path string) error {
 	for _, h := range t.hierarchies {
 		dir := filepath.Join(h, path)
@@ -113,7 +113,7 @@ func (t *Tree) makeGroup(path string) error {
 	return nil
 }
 
-// inherit gives a group the controllers of its parent, or with version 1 the processors and the memory.
+// inherit gives a group the controllers of its parent, or with version 1 the CPUs and the memory.
 func (t *Tree) inherit(dir string) error {
 	if t.unified {
 		for _, group := range []string{filepath.Dir(dir), dir} {

@@ -48,8 +48,7 @@ func CreateLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 }
 
 // create runs qemu-img create. For a LUKS header the tool times its key derivation, and QEMU 7.2.22 gives up if the
-// first round fits between two ticks of the kernel (crypto/pbkdf.c). On a fast processor that is common, so create
-// retries.
+// first round fits between two ticks of the kernel (crypto/pbkdf.c). On a fast CPU that is common, so create retries.
 func create(ctx context.Context, d *hypervisor.Disk, size int64, options ...string) error {
 	const attempts = 100
 	for n := 1; ; n++ {

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// cpuXML returns the processors of a VM that boots.
+// cpuXML returns the CPUs of a VM that boots.
 func (d *Driver) cpuXML(s *hypervisor.Spec) *lx.DomainCPU {
 	cpu := &lx.DomainCPU{Mode: "host-passthrough", Check: "none"}
 	if d.cfg.CPUModel != "" {

@@ -30,7 +30,7 @@ type Config struct {
 	Owner string
 	// Accel selects how guests are executed. Empty means KVM if it works, and TCG otherwise.
 	Accel hypervisor.Accel
-	// CPUModel is libvirt's name of the processor that new VMs get. Empty means the host's own processor.
+	// CPUModel is libvirt's name of the CPU that new VMs get. Empty means the host's own CPU.
 	CPUModel string
 	// MachineType is the emulator's name of the board that new VMs get. Empty means the newest.
 	MachineType string

@@ -77,7 +77,7 @@ func (d *Driver) checkFeatures(ctx context.Context, x *lx.Domain) error {
 	})
 }
 
-// sameHardware reports whether a saved VM has the processors and the board that x asks for.
+// sameHardware reports whether a saved VM has the CPUs and the board that x asks for.
 func (d *Driver) sameHardware(x, saved *lx.Domain) bool {
 	describe := func(x *lx.Domain) string {
 		if x.CPU == nil || x.OS == nil || x.OS.Type == nil {

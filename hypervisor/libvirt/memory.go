@@ -147,7 +147,7 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 	x.QEMUCommandline = commandLine(append(memory, "-incoming", "defer")...) // for this run only
 	tracePower(x)
 	if s.MemoryFile != "" {
-		// libvirt 9.0 asks the emulator for each feature of the processor singly, which takes a fifth of a warm launch.
+		// libvirt 9.0 asks the emulator for each feature of the CPU singly, which takes a fifth of a warm launch.
 		// Without this capability it asks for all at once.
 		x.QEMUCapabilities = &lx.DomainQEMUCapabilities{
 			Del: []lx.DomainQEMUCapabilitiesEntry{{Name: "cpu-unavailable-features"}},

@@ -25,7 +25,7 @@ type host struct {
 	virtType string            // type of the domains
 	accel    hypervisor.Accel
 	nesting  string // the virtualization extension that guests can get: svm, vmx or none
-	topoext  bool   // the processor tells its threads in the way of AMD
+	topoext  bool   // the CPU tells its threads in the way of AMD
 	version  string
 	qemu     uint64 // its version as libvirt numbers it; 0 if unknown
 	// uid and gid are the user and the group with which the daemon runs emulators by default; 0 if those are its own.
@@ -135,15 +135,14 @@ func (h *host) chooseAccel(asked hypervisor.Accel, kvm, tcg bool) error {
 // 2024: "physmem: Fix migration dirty bitmap coherency with TCG memory access").
 func (h *host) tracksWrites() bool { return h.accel == hypervisor.AccelKVM || h.qemu >= 9_000_000 }
 
-// kvmWorks reports whether the processor supports virtualisation. It is not enough that /dev/kvm can be opened and
-// libvirt offers KVM: in some nested environments both is the case, and guests still hang before their first
-// instruction.
+// kvmWorks reports whether the CPU supports virtualisation. It is not enough that /dev/kvm can be opened and libvirt
+// offers KVM: in some nested environments both is the case, and guests still hang before their first instruction.
 func kvmWorks(cpuinfo string) bool {
 	flags := cpuFlags(cpuinfo)
 	return runtime.GOARCH != "amd64" || slices.Contains(flags, "vmx") || slices.Contains(flags, "svm")
 }
 
-// cpuFlags returns the features of the host's processor.
+// cpuFlags returns the features of the host's CPU.
 func cpuFlags(cpuinfo string) []string {
 	f, err := os.Open(cpuinfo)
 	if err != nil {

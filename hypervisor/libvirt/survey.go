@@ -39,7 +39,7 @@ func Probe(ctx context.Context, cfg Config) (version string, accel hypervisor.Ac
 	return h.version, h.accel, err
 }
 
-// HasVirtualization reports whether the processor can run guests with KVM.
+// HasVirtualization reports whether the CPU can run guests with KVM.
 func HasVirtualization() bool { return kvmWorks("/proc/cpuinfo") }
 
 // Guests returns the VMs of all owners. It changes nothing on the host.

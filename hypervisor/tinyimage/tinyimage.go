@@ -56,8 +56,8 @@ type Image struct {
 }
 
 // Cmdline is the kernel command line. It selects a serial console, turns off the timer check, which fails under
-// emulation on a busy host, and starts with one processor until the devices are set up: before version 8.2, QEMU's TCG
-// can crash with several (QEMU issue 1864).
+// emulation on a busy host, and starts with one CPU until the devices are set up: before version 8.2, QEMU's TCG can
+// crash with several (QEMU issue 1864).
 const Cmdline = "console=ttyS0 quiet no_timer_check maxcpus=1 panic=10 net.ifnames=0"
 
 // Build makes the image, unless an earlier run has made it.
