@@ -3,7 +3,7 @@
 //
 // A scenario fails for any denial by AppArmor, and for any warning or error that the server's log keeps repeating.
 //
-// The tests need root, the directory dist, the disks of "integration/setup.sh server", and a network namespace of
-// their own; "make test-server" provides those. Without nested KVM on this machine the servers are emulated, and their
-// guests run under the KVM of the emulated processor. The tests know only the files that users get.
+// The tests need root, the directory dist, the disks of "integration/setup.sh server", and a network namespace of their
+// own; "make test-server" provides those. Without nested KVM on this machine the servers are emulated, and their guests
+// run under the KVM of the emulated CPU. The tests know only the files that users get.
 package server
