@@ -159,7 +159,7 @@ func (h *Host) tableSize() int {
 	return cmp.Or(size, defaultConnections)
 }
 
-// watch calls count until the host is closed, and uses at most half of a processor for that.
+// watch calls count until the host is closed, and uses at most half of a CPU for that.
 func (h *Host) watch(count func(size int) error) {
 	logged := ""
 	for pause := countInterval; ; {

@@ -18,7 +18,7 @@ const (
 )
 
 // serviceRate is how many requests of an interface reach the sockets of its network per second. The services have lower
-// limits of their own; this one keeps a flood from using the processor of the server and the buffers of the sockets.
+// limits of their own; this one keeps a flood from using the CPU of the server and the buffers of the sockets.
 const serviceRate = 2048
 
 // tooFast returns a rule that drops the packets of an interface beyond serviceRate.
