@@ -44,7 +44,7 @@ const maxLoggedURI, maxLoggedHeader = maxWord + 1024, 1024
 
 func cutAt(s string, most int) string { return s[:min(len(s), most)] }
 
-// word appends a field. Callers choose some fields, so word escapes what would end the field or the line.
+// word appends a field. Callers choose some fields, so word escapes characters that would end the field or the line.
 func (b *logLine) word(s string) {
 	if s == "" {
 		s = "-"

@@ -160,7 +160,7 @@ func routingRule(n *s3xml.Node) (rule bucketconfig.RoutingRule, err error) {
 	to := &rule.Redirect
 	switch {
 	case len(n.Child("Redirect").Children) == 0:
-		// reference of Redirect: each element is optional if another one is present
+		// per the Redirect API reference, each element is optional if another one is present
 		return rule, s3err.New(s3err.MalformedXML)
 	case to.Key != nil && to.Prefix != nil:
 		return rule, s3err.Newf(s3err.InvalidRequest,

@@ -131,8 +131,8 @@ func completeParts(in []s3xml.CompletedPart) ([]object.CompletePart, error) {
 	return parts, nil
 }
 
-// location returns the URL of the object, with the host that the client used. Slashes in the key are encoded as at
-// Amazon, and clients decode them (aws/aws-sdk-js issues 811 and 1158).
+// location returns the URL of the object, with the host that the client used. Slashes in the key are encoded as in
+// Amazon S3, and clients decode them (aws/aws-sdk-js issues 811 and 1158).
 func (r *request) location() string {
 	var b strings.Builder
 	b.WriteString(r.origin.Scheme() + "://" + r.host)

@@ -79,8 +79,8 @@ func (f conditionKeys) Conditions() map[string][]string {
 	return c
 }
 
-// effective returns what the handler makes of a header, or of the field of a form that stands for the header. It uses
-// the handler's own parsers. The result is "" if the header has no effect, or if the handler will refuse it.
+// effective returns a header, or the equivalent form field, as the handler interprets it. It uses the handler's own
+// parsers. The result is "" if the header has no effect, or if the handler will refuse it.
 func (r *request) effective(name string) string {
 	var v string
 	switch {

@@ -57,8 +57,8 @@ func createBucket(r *request) (*response, error) {
 	return resp, nil
 }
 
-// checkReservedName keeps the bucket "services" for the operator's account. Its owner gets the requests that any
-// account sends to Eucalyptus's path of S3 without a signature of Version 2.
+// checkReservedName reserves the bucket "services" for the operator's account. Its owner gets the requests that any
+// account sends to the Eucalyptus S3 path without a Version 2 signature.
 func (r *request) checkReservedName() error {
 	if _, root := r.srv.iam.Root(); r.bucket != "services" || r.who.AccountID == root.Principal.AccountID {
 		return nil

@@ -35,7 +35,7 @@ func deleteObjects(r *request) (*response, error) {
 		return nil, err
 	}
 	if slices.ContainsFunc(in.Objects, func(o s3xml.DeleteObject) bool { return o.VersionID != "" }) {
-		// as at Amazon, the whole request fails, also for the keys without a version
+		// as in Amazon S3, the whole request fails, also for the keys without a version
 		if err := r.srv.objects.Configs.CheckMFADelete(r.ctx, r.who, r.bucket); err != nil {
 			return nil, err
 		}

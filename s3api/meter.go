@@ -13,7 +13,7 @@ import (
 // meter counts a request for billing. Deletes are free, as on AWS. So are rejected requests, so that an unauthorized
 // client cannot run up the bill of a private bucket.
 func (r *request) meter(e *awshttp.Event) {
-	// A website's error document and the records of a query come with an error, too.
+	// Website error documents and Select records are sent even with an error.
 	served := e.Status < http.StatusBadRequest && e.Code == "" || r.responded != 0 || r.selected != nil
 	billed := served || e.Status == http.StatusNotModified || e.Code == "NoSuchKey"
 	free := e.Method == http.MethodDelete || e.Method == http.MethodOptions || e.Operation == "DeleteObjects"

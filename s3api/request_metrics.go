@@ -13,11 +13,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
-// maxActiveFilters is for how many configurations of one account a node records request metrics in a minute. No quota
+// maxActiveFilters limits the configurations per account for which a node records request metrics in a minute. No quota
 // counts the bytes of these metrics.
 const maxActiveFilters = 1000
 
-// requestMetrics sums up the requests of the buckets that have a metrics configuration, for CloudWatch.
+// requestMetrics aggregates the requests of the buckets that have a metrics configuration, for CloudWatch.
 type requestMetrics struct {
 	recorder *metric.Recorder
 	log      *slog.Logger
@@ -92,8 +92,8 @@ func (r *request) matchFilters(bucket, key, version string) *matchedFilters {
 	return &matchedFilters{account, strings.Clone(bucket), ids}
 }
 
-// measure adds a finished request to the metrics of its bucket. The names are those of the Amazon S3 User Guide,
-// "Metrics and dimensions".
+// measure adds a finished request to the metrics of its bucket. The names are from the Amazon S3 User Guide, "Metrics
+// and dimensions".
 func (r *request) measure() {
 	total, status := time.Since(r.start), r.fctx.Response.StatusCode()
 	if r.filters == nil {

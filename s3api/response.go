@@ -181,7 +181,7 @@ func mustClose(e *s3err.Error) bool {
 	return false
 }
 
-// explain converts an error to that of S3, and adds details from the request.
+// explain converts an error to an S3 error, and adds details from the request.
 func (r *request) explain(err error) *s3err.Error {
 	if e := markerFailure(err); e != nil {
 		if e.Code == s3err.NoSuchKey {

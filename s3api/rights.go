@@ -90,7 +90,7 @@ func rightsTable() map[string]rights {
 		"HeadBucket":            {action: "s3:ListBucket"},
 		"GetBucketLocation":     {action: "s3:GetBucketLocation"},
 		"GetBucketPolicyStatus": {action: "s3:GetBucketPolicyStatus"},
-		"CreateSession":         {action: "s3:ListBucket"}, // it only tells that the bucket is no directory bucket
+		"CreateSession":         {action: "s3:ListBucket"}, // it only reveals that the bucket is not a directory bucket
 		"PreflightBucket":       {},
 		"PreflightObject":       {},
 

@@ -64,7 +64,7 @@ func selectObjectContent(r *request) (*response, error) {
 	return resp, nil
 }
 
-// selectFailure converts an error of package s3select to that of S3.
+// selectFailure converts an error of package s3select to an S3 error.
 func selectFailure(err error) error {
 	var q *s3select.Error
 	if errors.As(err, &q) {

@@ -33,7 +33,7 @@ func newSelects(limit int) *selects {
 type selectSlot struct {
 	all       *selects
 	account   string    // empty for an anonymous query
-	since     time.Time // start of the current turn
+	since     time.Time // start of the current time slice
 	computing bool
 	paused    bool // pause was called since the stream last checked the time
 	once      sync.Once
@@ -88,8 +88,8 @@ func (p *selectSlot) end() {
 	}
 }
 
-// pause is called regularly while a query runs. It lets other queries run if this one has used up its turn. It returns
-// an error if ctx is done.
+// pause is called regularly while a query runs. It lets other queries run if this one has used up its time slice. It
+// returns an error if ctx is done.
 func (p *selectSlot) pause(ctx context.Context) error {
 	p.paused = true
 	if err := ctx.Err(); err != nil || !p.computing || time.Since(p.since) < selectTimeSlice {

@@ -88,8 +88,8 @@ func parseTarget(hostBucket, path string) (target, error) {
 	return t, nil
 }
 
-// cutServicePath removes Eucalyptus's path of S3 from the path of a request that is signed with Version 2, as those of
-// Eucalyptus's tools are. In other requests, such a path names an object in the bucket "services".
+// cutServicePath removes the Eucalyptus S3 prefix from the path of a request that is signed with Version 2, as requests
+// from Eucalyptus tools are. In other requests, such a path names an object in the bucket "services".
 func (r *request) cutServicePath(path string) (service, rest string) {
 	if service, rest = compat.CutServicePath(path); service == "" {
 		return "", path

@@ -11,7 +11,7 @@ import (
 // kmsKeyARN matches the ARNs that the API allows.
 var kmsKeyARN = regexp.MustCompile(`^arn:aws[a-zA-Z0-9-]*:kms:[a-z0-9-]+:[0-9]{12}:key/[a-zA-Z0-9-]+$`)
 
-// updateObjectEncryption handles PUT /bucket/key?encryption. The errors are those of the API reference.
+// updateObjectEncryption handles PUT /bucket/key?encryption. The errors are from the API reference.
 func updateObjectEncryption(r *request) (*response, error) {
 	var in s3xml.ObjectEncryption
 	if err := r.readXML("ObjectEncryption", r.srv.cfg.Limits.XMLBody, mustDigest, &in); err != nil {

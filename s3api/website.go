@@ -22,10 +22,10 @@ const websiteKey = "s3api.website"
 
 var opWebsite = operation{name: "WebsiteGet", auth: unsigned}
 
-// Website reports whether a host name is that of a website.
+// Website reports whether a host name belongs to a website.
 func (s *Server) Website(host string) bool { return bucketOfHost(host, s.websites) != "" }
 
-// NamesBucket reports whether a host name is that of a bucket or of its website.
+// NamesBucket reports whether a host name belongs to a bucket or to its website.
 func (s *Server) NamesBucket(host string) bool {
 	return s.Website(host) || s.bucketInHost(host, true) != ""
 }
@@ -164,7 +164,7 @@ func (r *request) websiteError(w *bucketconfig.Website, key string, e *s3err.Err
 	return resp
 }
 
-// explainKey is like explain, but for another key than that of the request.
+// explainKey is like explain, but for a key other than the request's.
 func (r *request) explainKey(err error, key string) *s3err.Error {
 	e := s3err.From(err)
 	if e.Code == s3err.NoSuchKey {

@@ -145,7 +145,7 @@ func (l *Log) run(ctx context.Context) {
 // Flush delivers all records in memory.
 func (l *Log) Flush(ctx context.Context) { l.deliver(ctx, 0) }
 
-// Close stops the worker and delivers the remaining records. What is not delivered when ctx is done is lost.
+// Close stops the worker and delivers the remaining records. Records that are undelivered when ctx is done are lost.
 func (l *Log) Close(ctx context.Context) {
 	l.stop()
 	l.done.Wait()

@@ -59,8 +59,8 @@ type Options struct {
 	Trailer string
 	// MinChunk is the minimum size of every chunk but the last; 0 allows any size.
 	MinChunk int64
-	// Signature is the signature of the request. With STREAMING-AWS4-HMAC-SHA256-PAYLOAD and its variants, that of the
-	// first chunk covers it.
+	// Signature is the signature of the request. With STREAMING-AWS4-HMAC-SHA256-PAYLOAD and its variants, the first
+	// chunk's signature covers it.
 	Signature *sigv4.Verified
 }
 

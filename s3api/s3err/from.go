@@ -37,7 +37,7 @@ var byKind = map[errs.Kind]Code{
 	errs.NoSpace:          ServiceUnavailable,
 	errs.NotImplemented:   NotImplemented,
 	errs.Corrupt:          InternalError,
-	errs.Canceled:         ServiceUnavailable, // a timeout within the server; that of a client has its own error
+	errs.Canceled:         ServiceUnavailable, // a server-side timeout; client timeouts have their own error
 }
 
 // From converts any error to the one that the client gets.
@@ -110,7 +110,7 @@ func codeOf(e *errs.E) (code Code, named bool) {
 	return byKind[e.Kind], false
 }
 
-// details adds the details of an error of core. Those with a name in lower case become headers, all others elements.
+// details adds the details of a core error. Details with lower-case names become headers, all others elements.
 func (e *Error) details(from *errs.E) *Error {
 	names := make([]string, 0, len(from.Detail))
 	for n := range from.Detail {
