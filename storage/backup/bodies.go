@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/erasure"
 )
 
-// alone is the minimum size of a blob that gets pieces of its own. These pieces do not depend on the neighboring blobs,
-// so they need not be written again after an interrupted backup.
+// alone is the minimum size of a blob that gets pieces (repository files) of its own. These pieces do not depend on the
+// neighboring blobs, so they need not be written again after an interrupted backup.
 const alone = 4 << 20
 
 // mostWaiting is the maximum number of index entries that wait for the hash of the current piece.

@@ -158,7 +158,7 @@ func join(ids []string) string {
 	return s
 }
 
-// Pruned describes what Prune has removed.
+// Pruned summarizes the data that Prune removed.
 type Pruned struct {
 	Backups []string
 	Files   int64

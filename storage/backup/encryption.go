@@ -93,7 +93,7 @@ func createKey(ctx context.Context, t Target, passphrase string) error {
 // Encrypted reports whether all files of the repository are encrypted.
 func (r *Repository) Encrypted() bool { return r.nameKey != nil }
 
-// hash returns the name of a piece. In an encrypted repository, a name does not confirm a guess of the content.
+// hash returns the name of a piece. In an encrypted repository, names cannot be used to confirm guessed content.
 func (r *Repository) hash(data []byte) Hash {
 	if !r.Encrypted() {
 		return sha256.Sum256(data)

@@ -153,7 +153,7 @@ func (d *decoder) bytes(n int) []byte {
 	return p
 }
 
-// cursor walks the index of a backup.
+// cursor iterates over the index of a backup.
 type cursor struct {
 	repo    *Repository
 	chunks  []Hash

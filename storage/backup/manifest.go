@@ -29,7 +29,7 @@ type Manifest struct {
 	Program string `json:"program,omitempty"`
 	// Scheduled indicates that the server has made the backup by its schedule, and may remove it by that schedule.
 	Scheduled bool `json:"scheduled,omitempty"`
-	// Epoch is the number under which the server keeps what the backup refers to outside of its devices.
+	// Epoch is the number under which the server retains the external (tiered) data that the backup refers to.
 	Epoch int64 `json:"epoch,omitempty"`
 
 	Server json.RawMessage `json:"server"` // the server's identity, in a format that the caller chooses

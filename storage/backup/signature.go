@@ -9,8 +9,8 @@ import (
 
 // A manifest names every piece of its backup by hash, so a signature of the manifest authenticates the whole backup.
 //
-// The signatures are the first member of the manifest's JSON object, on the first line. What they sign is the object
-// without that member: an opening brace and all further lines. Only the signed bytes are decoded as the manifest.
+// The signatures are the first field of the manifest's JSON object, on the first line. They cover the object without
+// that field: an opening brace and all further lines. Only the signed bytes are decoded as the manifest.
 const signedPrefix = `{"signatures":`
 
 // Signers are the secrets that sign a manifest, by a name that tells the reader which secret to use.

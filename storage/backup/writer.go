@@ -29,11 +29,11 @@ type Options struct {
 
 	// Signers sign the manifest.
 	Signers Signers
-	// Trusted reports whether an earlier backup is authentic; nil trusts all. The new backup takes over what a trusted
-	// backup says about tables and blobs without reading them, and signs that.
+	// Trusted reports whether an earlier backup is authentic; nil trusts all. The new backup reuses and signs a trusted
+	// backup's entries for tables and blobs without reading the data.
 	Trusted func(*Manifest) bool
 
-	// Pace is called before n bytes are read; nil is no limit.
+	// Pace is called before n bytes are read; nil means no limit.
 	Pace func(ctx context.Context, n int) error
 }
 

@@ -16,9 +16,9 @@ import (
 type CompactOptions struct {
 	// MinDead is the minimum fraction of dead bytes in a segment that is compacted; 0 is 0.5. Holes do not count.
 	MinDead float64
-	// MaxSegments is the maximum number of segments to compact; 0 is no limit.
+	// MaxSegments is the maximum number of segments to compact; 0 means no limit.
 	MaxSegments int
-	// Limit is called before n bytes are read, and may block to limit the rate; nil is no limit.
+	// Limit is called before n bytes are read, and may block to limit the rate; nil means no limit.
 	Limit func(ctx context.Context, n int) error
 }
 

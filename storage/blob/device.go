@@ -263,7 +263,7 @@ func (d *Device) sync() error {
 // but open readers can be used until they are closed. After ErrHung, the device is closed when its disk responds.
 func (d *Device) Close() error {
 	d.SetOnlyDevice(false)
-	err := d.run(changing, d.close, func() { _ = d.close() }) // nobody is left to tell
+	err := d.run(changing, d.close, func() { _ = d.close() }) // there is no caller left to report the error to
 	if errors.Is(err, ErrHung) {
 		d.abandoned.Store(true)
 	}

@@ -18,7 +18,7 @@ type Group struct {
 	Fragment  blobref.Fragment // without Padding
 }
 
-// Digest sums up the blobs of a Group. IDs are random, so equal digests mean equal sets of blobs.
+// Digest is a fingerprint of the blobs of a Group. IDs are random, so equal digests mean equal sets of blobs.
 type Digest struct {
 	IDs   blobref.ID // exclusive or
 	Blobs int64
@@ -101,8 +101,8 @@ func (x *index) loadDigests() error {
 }
 
 // Fence makes DeleteSurplus refuse older versions of the ring from now on, and waits for the calls that are running.
-// Afterwards the caller can rely on what its own ring version places on the device. The fence is not stored: whoever
-// opens a device must set the current version.
+// Afterwards the caller can rely on the replicas that its own ring version places on the device. The fence is not
+// stored: whoever opens a device must set the current version.
 func (d *Device) Fence(ringVersion uint64) {
 	d.fence.RLock()
 	current := d.fence.ringVersion >= ringVersion

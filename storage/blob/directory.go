@@ -28,7 +28,7 @@ import (
 //	snapshots/NAME/        hard links to these files while a snapshot is in use
 const (
 	deviceFile = "device.json"
-	dirFormat  = 2 // programs of format 1 would not keep the index in the order of the disk
+	dirFormat  = 2 // releases with format 1 would not maintain the disk-order index
 	segmentExt = ".seg"
 )
 
@@ -177,7 +177,7 @@ func readSmallFile(fsys vfs.FS, name string) ([]byte, error) {
 
 func segmentName(n uint32) string { return fmt.Sprintf("%08d%s", n, segmentExt) }
 
-// parseSegmentName returns the number of a segment file; false if the name is that of another file.
+// parseSegmentName returns the number of a segment file; false if it is not a segment name.
 func parseSegmentName(name string) (uint32, bool) {
 	base, ok := strings.CutSuffix(name, segmentExt)
 	if !ok {

@@ -32,7 +32,7 @@ const (
 	regionMagic   = 0x42525541 // "AURB"
 	trailerMagic  = 0x54525541 // "AURT"
 	formatVersion = 1
-	// cauchyVersion is the version in the header of a fragment. It stands for the matrix and the stripes of package
+	// cauchyVersion is the version in the header of a fragment. It identifies the matrix and the stripes of package
 	// erasure; another matrix needs another version.
 	cauchyVersion = 2
 
@@ -40,7 +40,7 @@ const (
 	headerSize        = 60
 	trailerSize       = 48
 
-	// maxBody is the maximum size of a blob. It is that of the largest segment, so sums of sizes cannot overflow.
+	// maxBody is the maximum size of a blob. It equals the maximum segment size, so sums of sizes cannot overflow.
 	maxBody = maxSegmentSize
 )
 

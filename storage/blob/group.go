@@ -18,9 +18,9 @@ type entry struct {
 	wake chan bool // receives true if the caller must lead the next round, false if its entry is done
 }
 
-// group makes writers share the syncs of a segment. The first writer that waits leads a round: it syncs the segment,
-// adds the entries of all waiting writers to the index in one batch, and wakes the writers. Then a writer that has
-// begun to wait in the meantime leads the next round.
+// group implements group commit: writers share the syncs of a segment. The first writer that waits leads a round: it
+// syncs the segment, adds the entries of all waiting writers to the index in one batch, and wakes the writers. Then a
+// writer that has begun to wait in the meantime leads the next round.
 type group struct {
 	mu      sync.Mutex
 	waiting []*entry

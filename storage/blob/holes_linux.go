@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// links returns the number of names of a file; 0 if that is unknown.
+// links returns the hard link count of a file; 0 if that is unknown.
 func links(f vfs.File) int {
 	var st unix.Stat_t
 	if f.Fd() == vfs.InvalidFd || unix.Fstat(int(f.Fd()), &st) != nil {
@@ -32,7 +32,7 @@ func punchHole(f vfs.File, e extent) error {
 	if e.end-e.off >= minSpliced && !hasSmallFolios(fd, &st) && !(evict(fd, e.off) && evict(fd, e.end-1)) {
 		return errInUse
 	}
-	if e.end > st.Size { // ext4 keeps what is allocated beyond the end of a file, as by an aborted write
+	if e.end > st.Size { // ext4 keeps blocks allocated beyond the end of a file, as by an aborted write
 		if _, err := f.WriteAt([]byte{0}, e.end-1); err != nil {
 			return err
 		}

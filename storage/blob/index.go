@@ -100,7 +100,7 @@ func (x *index) sync() error {
 	return x.wait(b)
 }
 
-// get returns the place of a blob. If the index does not have it, the error is ErrNotFound.
+// get returns the location of a blob. If the index does not have it, the error is ErrNotFound.
 func (x *index) get(n name) (place, error) {
 	return x.read((*pebble.DB).Get, n)
 }
@@ -233,8 +233,8 @@ func (x *index) forget(s *segment) error {
 	return x.apply(b, false)
 }
 
-// commit adds synced regions of s in one batch. If a blob exists already, or a moved one is no longer at its old place,
-// its entry gets an error, and its region is dead.
+// commit adds synced regions of s in one batch. If a blob exists already, or a moved one is no longer at its old
+// location, its entry gets an error, and its region is dead.
 func (x *index) commit(s *segment, entries []*entry) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -19,7 +19,7 @@ type Info struct {
 	place place
 }
 
-// Usage has metrics about a device.
+// Usage holds statistics about a device.
 type Usage struct {
 	Live        int64 // bytes of committed regions
 	Dead        int64 // bytes that Reclaim or Compact can free

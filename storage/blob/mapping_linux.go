@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hugePage is the most that the kernel maps at once, on processors with pages of 4 KiB.
+// hugePage is the largest mapping that the kernel creates at once on CPUs with 4 KiB pages.
 const hugePage = 2 << 20
 
 // mapping is a range of a file in memory, for one pass from front to back.
@@ -39,7 +39,7 @@ func (m *mapping) cached(at int64) bool {
 	return errno == 0 && state&1 != 0
 }
 
-// load maps data[start:end] now. A page fault that waited for the disk would keep its processor, and delay the garbage
+// load maps data[start:end] now. A page fault that waited for the disk would block its thread, and delay the garbage
 // collector and so all requests. Errors are ignored; kernels before 5.14 cannot do it.
 func (m *mapping) load(start, end int64) {
 	before := int64(len(m.pages) - len(m.data))

@@ -13,7 +13,7 @@ import (
 
 // Options configures a Device.
 type Options struct {
-	FS     vfs.FS           // file system of the directory; nil is that of the operating system
+	FS     vfs.FS           // file system of the directory; nil means the real file system
 	Dir    string           // directory of the device; created if it does not exist
 	Device blobref.DeviceID // must match the ID of an existing device
 

@@ -20,7 +20,7 @@ const (
 // data, and there may be many slow clients. Further readers get buffers of four blocks.
 const maxRuns = 64
 
-// maxWriters is the number of writers after which those of large blobs get a buffer of only one block.
+// maxWriters is the number of writers beyond which writers of large blobs get a buffer of only one block.
 const maxWriters = 64
 
 type buffer struct {

@@ -189,7 +189,7 @@ func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx con
 func (d *Device) Delete(ctx context.Context, refs ...blobref.Ref) error {
 	refs = slices.Clone(refs) // delete may outlast the call
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // by the end of a hang, the replicas may be needed again
+	defer cancel() // after a disk hang, the replicas may be needed again
 	return d.run(changing, func() error { return d.delete(ctx, refs) }, nil)
 }
 

@@ -98,7 +98,7 @@ func gaps(taken []extent, end int64) (free []extent) {
 	return free
 }
 
-// punch returns those of the dead extents that are durable holes now.
+// punch punches holes for dead extents, and returns the extents whose holes are durable.
 func (d *Device) punch(s *segment, dead []extent) (holes []extent, failed error) {
 	f, err := d.fs.OpenReadWrite(d.segmentPath(s.number), vfs.WriteCategoryUnspecified)
 	if err != nil {

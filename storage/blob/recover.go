@@ -366,7 +366,7 @@ type tail struct {
 	buf     []byte
 
 	pending     map[name]place
-	replaced    []place               // by entries of pending
+	replaced    []place               // locations that entries of pending replace
 	touched     map[*segment]struct{} // segments whose records changed
 	found, dead int
 	zeroed      bool

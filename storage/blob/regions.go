@@ -87,7 +87,7 @@ func (d *Device) eachLive(ctx context.Context, s *segment, fn func(region) error
 	return d.eachRegion(ctx, pageKey(keyRegion, s.number, 0), segmentUpper(keyRegion, s.number), fn)
 }
 
-// upgrade gives an index of version 1 its entries in the order of the disk. After a crash it restarts.
+// upgrade adds the disk-order entries to a version 1 index. After a crash it restarts.
 func (x *index) upgrade(ctx context.Context) error {
 	b := x.db.NewBatch()
 	err := x.scan(x.db, []byte{keyBlob}, []byte{keyBlob + 1}, func(key, value []byte) error {

@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// segment is a segment file. A device has one in memory for each of its files, so it is small. What only open segments
-// need is in grow.
+// segment is a segment file. A device has one in memory for each of its files, so it is small. State that only open
+// segments need is in grow.
 type segment struct {
 	number uint32
 

@@ -70,8 +70,8 @@ type measured struct {
 	running context.Context // done when the running measurement has ended or is late; nil if there is none
 }
 
-// Usage returns metrics for metrics and for the placement of blobs. If the disk does not respond at once, the metrics
-// about space are those of an earlier call.
+// Usage returns statistics for monitoring and blob placement. If the disk does not respond at once, the space values
+// come from an earlier call.
 func (d *Device) Usage() Usage {
 	u := d.measureInTime()
 	u.Failed, u.Syncs, u.Corrupt = d.Err(), d.syncs.Load(), d.corrupt.Load()

@@ -219,7 +219,7 @@ func (p *pipe) fillFromFile(fd int, run, skip, n int64) bool {
 		if err != nil || k <= 0 {
 			return false
 		}
-		done += int64(k) // an int on 32-bit processors
+		done += int64(k) // an int on 32-bit CPUs
 	}
 	return true
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// Task is work that walks over all blobs of a device, and takes so long that it must outlast restarts.
+// Task is a long-running scan of all blobs on a device, which resumes after a restart.
 type Task string
 
 // The tasks.
@@ -24,7 +24,7 @@ const (
 
 func (t Task) key() []byte { return append([]byte{keyProgress}, t...) }
 
-// Progress is what a device remembers of a task.
+// Progress is the persisted state of a task.
 type Progress struct {
 	Completed time.Time `json:"completed,omitzero"` // end of the last complete walk
 	Damaged   int64     `json:"damaged,omitempty"`  // blobs that the task could not repair in that walk
@@ -45,9 +45,9 @@ type Walk struct {
 // Begun reports whether w is under way.
 func (w *Walk) Begun() bool { return w.End != 0 }
 
-// Walk begins or continues w: it calls fn for the committed blobs in the order of the disk, and advances w after each
-// call that returns nil. It holds no locks while fn runs. Segments that are created meanwhile are omitted, so that a
-// walk ends even if clients write faster. Owner is nil; use Inspect to read it.
+// Walk begins or continues w: it calls fn for the committed blobs in disk order, and advances w after each call that
+// returns nil. It holds no locks while fn runs. Segments that are created meanwhile are omitted, so that a walk ends
+// even if clients write faster. Owner is nil; use Inspect to read it.
 func (d *Device) Walk(ctx context.Context, w *Walk, fn func(Info) error) error {
 	if !w.Begun() {
 		d.segs.RLock()
@@ -145,7 +145,7 @@ func (d *Device) Prefetch(ctx context.Context, refs ...blobref.Ref) error {
 	}, nil)
 }
 
-// placesOf returns the places of those blobs that exist, in the order of the disk.
+// placesOf returns the locations of the given blobs in disk order, skipping any that do not exist.
 func (d *Device) placesOf(refs []blobref.Ref) (places []place, _ error) {
 	if err := d.enter(); err != nil {
 		return nil, err

@@ -67,7 +67,7 @@ func (w *watchdog) err() error {
 	}
 }
 
-// step lets a tick pass. Only one goroutine may call it.
+// step advances the watchdog by one tick. Only one goroutine may call it.
 func (w *watchdog) step() {
 	const n = uint32(len(w.calls))
 	now := w.tick.Load()

@@ -17,7 +17,7 @@ import (
 // not evict the pages that clients read.
 const writebackStep = 2 << 20
 
-// writeAlignment lets the kernel keep each write of a large blob in one piece of the page cache instead of a dozen.
+// writeAlignment lets the kernel keep each write of a large blob in one page cache folio instead of a dozen.
 const writeAlignment = 256 << 10
 
 // Writer writes a blob. It must not be used by several goroutines at once.
@@ -28,7 +28,7 @@ type Writer struct {
 	d      *Device
 	head   header
 	class  class
-	move   *entry // set by a compaction; has the place of the original
+	move   *entry // set by a compaction; has the location of the original
 	region int64  // length of the region
 
 	buf *buffer
@@ -336,7 +336,7 @@ func (w *Writer) Abort() {
 	_ = w.d.run(changing, func() error { w.release(); return nil }, w.release) // released in any case
 }
 
-// release gives up the region, unless it is committed, and the buffer. It may be called several times.
+// release frees the region, unless it is committed, and the buffer. It may be called several times.
 func (w *Writer) release() {
 	if w.buf == nil {
 		return

@@ -5,7 +5,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Space is the space of devices, in bytes on the disks. The JSON names are those of the admin API.
+// Space describes device capacity, in raw disk bytes. The JSON names are those of the admin API.
 type Space struct {
 	Usable      int64 `json:"usableBytes"`      // the sum of the others; without the reserve and other files
 	Used        int64 `json:"usedBytes"`        // by blobs
@@ -25,7 +25,7 @@ type Capacity struct {
 	// Available is the size of the further large objects that fit, with their redundancy, until the first device is
 	// full.
 	Available int64 `json:"availableBytes"`
-	// Left is what those objects take on the disks.
+	// Left is the disk space that those objects use.
 	Left int64 `json:"-"`
 }
 

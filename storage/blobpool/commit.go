@@ -122,7 +122,7 @@ func (c *commitment) finish(r *replica) {
 	}
 }
 
-// giveUp makes the write fail if it is in a state.
+// giveUp fails the write if it is in the given state.
 func (c *commitment) giveUp(state outcome) {
 	c.mu.Lock()
 	var remove []*replica

@@ -152,7 +152,7 @@ func (p *Pool) note(d *device, err error) {
 	}
 }
 
-// DeviceUsage has metrics about a device for metrics and admin commands.
+// DeviceUsage holds a device's statistics for metrics and admin commands.
 type DeviceUsage struct {
 	Device   ring.Device // only the ID is set if the device is not in the ring
 	Attached bool
@@ -204,7 +204,7 @@ func (d *device) usage() DeviceUsage {
 	return u
 }
 
-// localDevice is what a pool needs of a [blob.Device] on its own node. With the concrete type, each package that can
+// localDevice is the subset of a local [blob.Device] that a pool needs. With the concrete type, each package that can
 // reach a Pool would compile Pebble's generic types again.
 type localDevice interface {
 	Err() error

@@ -126,7 +126,8 @@ func (ls Locations) Tolerates(rg *ring.Ring) (most int) {
 	return most
 }
 
-// Locate asks all attached devices for a blob. If some do not respond, it returns what the others have, and an error.
+// Locate asks all attached devices for a blob. If some do not respond, it returns the other devices' results, and an
+// error.
 func (p *Pool) Locate(ctx context.Context, ref blobref.Ref) (Locations, error) {
 	return p.view.Load().locate(ctx, ref, func(*device) bool { return true })
 }

@@ -23,7 +23,7 @@ type Config struct {
 	SuspectFor   time.Duration // how long a device gets no writes after an I/O error, if others are available
 	StallTimeout time.Duration // how long a write waits for a slow device
 	// MaxFragments limits the fragments that are written at a time, each of which takes a buffer and a connection.
-	// Further blobs get replicas, and are converted later. 0 is no limit.
+	// Further blobs get replicas, and are converted later. 0 means no limit.
 	MaxFragments int
 	Logger       *slog.Logger // nil discards all messages
 }

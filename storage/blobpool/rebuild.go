@@ -104,7 +104,8 @@ func (p *Pool) rebuildFragment(
 	return done
 }
 
-// writeTo stores what body writes, which is the content of ref, at each of the locations. It waits for all of them.
+// writeTo stores the data that the callback body writes, which is the content of ref, at each of the locations. It
+// waits for all of them.
 func (p *Pool) writeTo(
 	ctx context.Context, ref blobref.Ref, owner blobref.BackRef, to Locations, body func(io.Writer) error,
 ) (done Locations, failed error) {

@@ -41,8 +41,8 @@ func (r *Reader) tryPrimaries(ctx context.Context, v *view) bool {
 	return false
 }
 
-// search asks ever more devices what they have: those of the partition, all healthy devices, and all devices. The last
-// step is repeated, because the moves of other nodes are not counted.
+// search queries widening sets of devices: the partition's devices, all healthy devices, and all devices. The last step
+// is repeated, because the moves of other nodes are not counted.
 func (r *Reader) search(ctx context.Context, v *view) bool {
 	healthy := func(d *device) bool { return d.health() <= Full }
 	near := func(d *device) bool {

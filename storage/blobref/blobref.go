@@ -40,8 +40,8 @@ type Partition uint32
 // DeviceID identifies a device of the ring. IDs start at 1 and are never reused.
 type DeviceID uint16
 
-// Ref is what a record stores to find a blob: the ring maps Partition to devices, and the index of each device maps ID
-// to a place.
+// Ref is the reference to a blob that records store: the ring maps Partition to devices, and the index of each device
+// maps ID to a location.
 //
 // A record always refers to the whole blob, and does not say whether the devices hold replicas or fragments. So a blob
 // can be converted without a change of its record. Only calls of a device name a fragment.

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Sample is what a node says about its clock. The JSON names are on the wire between nodes.
+// Sample is a node's report of its clock. The JSON names are part of the wire format between nodes.
 type Sample struct {
 	Wall      time.Time `json:"wall"`
 	Jumped    bool      `json:"jumped,omitempty"` // if set, the node cannot vouch for another clock
@@ -29,7 +29,7 @@ func (s Sample) vouchesFor(wall time.Time) bool {
 	return !s.Jumped && s.Wall.Sub(wall).Abs() <= Tolerance
 }
 
-// support returns how many samples vouch for a time, and whether the operator has confirmed one of those.
+// support returns how many samples agree with a time, and whether the operator has confirmed one of those.
 func support(samples []Sample, wall time.Time) (witnesses int, confirmed bool) {
 	for _, s := range samples {
 		if s.vouchesFor(wall) {

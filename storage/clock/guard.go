@@ -119,7 +119,7 @@ func (g *Guard) Time() kv.Time {
 	t := kv.TrustedTime(wall)
 	t.Doubt, t.Corrected = g.verdict, g.corrected
 	switch {
-	case errors.Is(g.verdict, ErrOutvoted): // the steady time is that of the majority
+	case errors.Is(g.verdict, ErrOutvoted): // the steady time agrees with the majority
 		t.Steady, t.Latest = steady, steady
 	case ahead > noise:
 		t.Steady, t.Earliest = steady, steady
@@ -135,7 +135,7 @@ func (g *Guard) Time() kv.Time {
 	return t
 }
 
-// Status describes an untrusted clock. The JSON names are on the wire between nodes.
+// Status describes an untrusted clock. The JSON names are part of the wire format between nodes.
 type Status struct {
 	Doubt    string    `json:"doubt,omitempty"` // completes "the clock"; empty if the clock is trusted
 	Outvoted bool      `json:"outvoted,omitempty"`
@@ -177,7 +177,7 @@ func (g *Guard) Check(ctx context.Context) int {
 	return others
 }
 
-// advance adds to the steady time what the monotonic clock does not know: suspends, stops and tolerated jumps.
+// advance adds to the steady time the intervals that the monotonic clock misses: suspends, stops and tolerated jumps.
 func (g *Guard) advance() {
 	now := readUptime(g.cfg.Machine)
 	passed := now.monotonic - g.checked.monotonic

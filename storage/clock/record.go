@@ -40,7 +40,7 @@ func (g *Guard) load(ctx context.Context) error {
 	if last.Steady.IsZero() {
 		last = record{Wall: wall, Steady: wall}
 	}
-	stop := wall.Sub(last.Wall) // after a boot, only the wall clock knows
+	stop := wall.Sub(last.Wall) // after a reboot, only the wall clock can measure the downtime
 	if last.Boot != "" && last.Boot == g.checked.boot && last.SinceBoot <= g.checked.sinceBoot {
 		stop = g.checked.sinceBoot - last.SinceBoot
 	}

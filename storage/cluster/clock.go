@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// methodClock asks a storing node for a clock.Sample.
+// methodClock asks a storage node for a clock.Sample.
 const methodClock peer.Method = 61
 
 const clockTimeout = 2 * time.Second

@@ -13,7 +13,8 @@ import (
 // ErrOtherKey means that the key of this node was lost or replaced, so that the other nodes do not recognize the node.
 var ErrOtherKey = errors.New("the key of this node is not the key that the roster lists for it")
 
-// Identity is what a node needs to prove who it is, and to recognize the other nodes before it has the roster.
+// Identity holds the credentials that a node needs to authenticate itself, and to recognize the other nodes before it
+// has the roster.
 type Identity struct {
 	Key peer.Key `json:"key"`
 
@@ -80,7 +81,7 @@ func (cfg *Config) peerConfig(store *Store) (peer.Config, error) {
 	}, nil
 }
 
-// update records what a node says about itself. Only a server that is alone may add itself. Only the single node of a
+// update records a node's self-reported details. Only a standalone server may add itself. Only the single node of a
 // roster may change its key, as a server does that was restored from a backup.
 func (r *Roster) update(self NodeInfo, alone bool) error {
 	if !alone && !slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool { return m.ID == self.ID }) {

@@ -25,7 +25,7 @@ type joinRequest struct {
 
 	Version kv.Version `json:"version,omitempty"` // version of the binary
 
-	Started bool `json:"started,omitempty"` // a restricted node asks for what Node.Activate does
+	Started bool `json:"started,omitempty"` // set by a restricted node to request Node.Activate
 }
 
 func (a joinRequest) encode() []byte {
@@ -33,7 +33,7 @@ func (a joinRequest) encode() []byte {
 	return request
 }
 
-// Admission is what a new node must store before it starts.
+// Admission is the join result that a new node must store before it starts.
 type Admission struct {
 	Secret []byte            `json:"secret"` // the first master key; a restricted node gets none
 	Files  map[string][]byte `json:"files"`

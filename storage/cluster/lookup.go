@@ -13,7 +13,7 @@ import (
 // all of them up again whenever the common part is written.
 
 const (
-	// methodLookup has ids of nodes as JSON. The response is an excerpt.
+	// methodLookup takes node IDs as JSON. The response is a roster excerpt.
 	methodLookup peer.Method = 17
 	// keptNodes is the size of a roster from which a compute-only node forgets the nodes that it is not connected to.
 	keptNodes = 256

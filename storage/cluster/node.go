@@ -78,7 +78,7 @@ type Node struct {
 	tasks  sync.WaitGroup
 }
 
-// Listen returns a node. A server that is alone founds a cluster when the first other node joins; a server that already
+// Listen returns a node. A standalone server founds a cluster when the first other node joins; a server that already
 // belongs to a cluster must call Resume. The caller must call Close before it closes the metadata store.
 func Listen(store *Store, cfg Config) (*Node, error) {
 	c, err := cfg.peerConfig(store)
@@ -198,7 +198,7 @@ func (n *Node) Activate(ctx context.Context) error {
 		func(r *Roster) error { return r.activate(n.cfg.Self, n.store.Alone()) })
 }
 
-// found turns a server that is alone into a cluster of one node. Commits wait meanwhile.
+// found turns a standalone server into a single-node cluster. Commits wait meanwhile.
 func (n *Node) found() (err error) {
 	if !n.store.Alone() {
 		return n.store.Err()

@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 )
 
-// Disk keeps what a node needs to replace a damaged store, and the roster of a compute-only node.
+// Disk persists the state that a node needs to replace a damaged store, and the roster of a compute-only node.
 type Disk interface {
 	// SaveRoster keeps a roster outside the metadata store.
 	SaveRoster(*Roster) error
@@ -31,7 +31,7 @@ func (n *Node) canRefill() bool {
 	return n.cfg.Disk != nil && n.cfg.Disk.SavedRoster().CanRefill(n.ID())
 }
 
-// saveRoster only warns about an error, because a node must work on a full disk.
+// saveRoster logs errors instead of returning them, because a node must work on a full disk.
 func (n *Node) saveRoster(r *Roster) {
 	if n.cfg.Disk == nil {
 		return

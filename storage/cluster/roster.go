@@ -63,7 +63,7 @@ type Roster struct {
 	Nodes       []NodeInfo   `json:"members"`
 	Invitations []invitation `json:"invitations,omitempty"`
 
-	// Version is the version of the cluster; 0 if none is stored. ChangeRoster ignores an attempt to lower it.
+	// Version is the cluster version; 0 if none is stored. ChangeRoster ignores an attempt to lower it.
 	Version kv.Version `json:"-"`
 
 	index IndexLocation
@@ -76,7 +76,7 @@ type Roster struct {
 	storing []NodeInfo
 }
 
-// freeze makes Find by an id, Storing and Size independent of the number of nodes.
+// freeze precomputes lookups, so that Find by ID, Storing and Size take constant time.
 func (r *Roster) freeze() {
 	if r.byID != nil {
 		return
@@ -171,7 +171,7 @@ func (r *Roster) roles() (all []replicated.NodeInfo) {
 	return all
 }
 
-// put adds a node under a name that is free, or updates what a node says about itself.
+// put adds a node under a name that is free, or updates a node's self-reported details.
 func (r *Roster) put(m NodeInfo) error {
 	// Nodes that have swapped their addresses report them sequentially.
 	if other := r.Find(m.Address); other != nil && r.Find(m.ID) == nil {

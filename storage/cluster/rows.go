@@ -48,7 +48,7 @@ func (i invitation) row() string {
 	return invitationPrefix + i.Hash[:min(len(i.Hash), invitationDigits)]
 }
 
-// stored is what was read of a roster.
+// stored holds the roster rows that have been read.
 type stored struct {
 	view      kv.View
 	err       error
@@ -62,7 +62,7 @@ type stored struct {
 	whole       bool
 }
 
-// readStored reads the common part, and what more reads.
+// readStored reads the common part, and the rows that the callback more reads.
 func readStored(ctx context.Context, store kv.Store, more func(*stored)) (*stored, error) {
 	s := &stored{
 		revisions: map[string]kv.Index{}, hosts: map[string]hostRecord{}, aliases: map[string]string{},
@@ -228,7 +228,7 @@ func putJSON(b *kv.Batch, row string, value any) {
 	b.Put([]byte(row), data)
 }
 
-// write adds to b what differs in r, on the condition that what was read is unchanged.
+// write adds to b the changes in r, on the condition that the rows read are unchanged.
 func (s *stored) write(r *Roster, b *kv.Batch) {
 	r.Version = max(r.Version, s.common.Version)
 	raised, joint := r.Version > s.common.Version, len(b.Ops) > 0
@@ -333,7 +333,7 @@ func ChangeRosterWith(ctx context.Context, store kv.Store, change func(*Roster, 
 	return commitChange(ctx, store, func(s *stored) { s.readHosts(nil) }, change)
 }
 
-// changePart is like ChangeRoster, for a roster with only the common part and what more reads.
+// changePart is like ChangeRoster, for a roster with only the common part and the rows that the callback more reads.
 func changePart(ctx context.Context, store kv.Store, more func(*stored), change func(*Roster) error) error {
 	return commitChange(ctx, store, more, func(r *Roster, _ *kv.Batch) error { return change(r) })
 }

@@ -8,8 +8,8 @@
 //   - The switch keeps all rows, revisions, views and watches. A crash during the switch leaves a single server or a
 //     cluster of one node.
 //   - A token admits one node, until the token expires or is revoked. Only its hash is stored.
-//   - Only an admission adds a node to the roster. A node is recognized by its own key, which the roster lists:
-//     the secret of the cluster admits nobody, and the key of a removed node is of no use.
+//   - Only an admission adds a node to the roster. A node is recognized by its own key, which the roster lists: the
+//     cluster secret admits nobody, and the key of a removed node is of no use.
 //   - After [Store.CatchUp], the caches of this node include all that was acknowledged by any node.
 //   - [Store.Version] is never above the version of a node, and never falls. A binary that does not know the version
 //     neither starts, joins nor commits.
@@ -66,7 +66,7 @@ type Store struct {
 
 var _ kv.Shared = (*Store)(nil)
 
-// NewStore returns the metadata store of a server that is alone until a [Node] says otherwise. state may be nil on a
+// NewStore returns the metadata store of a standalone server until a [Node] says otherwise. state may be nil on a
 // compute-only node, which then must not call the methods of the embedded store.
 func NewStore(state *local.Store) *Store {
 	s := &Store{Store: state, program: kv.ProgramVersion, becameCoordinator: make(chan struct{})}
@@ -95,7 +95,7 @@ func (s *Store) Alone() bool { return s.Engine() == nil && s.remote.Load() == ni
 // Guard decides whether a batch may be committed. It either returns an error, or calls commit and returns the result.
 type Guard func(ctx context.Context, b *kv.Batch, commit func() (kv.Result, error)) (kv.Result, error)
 
-// SetGuard makes all later commits of this node to the control shard pass g.
+// SetGuard routes this node's subsequent control shard commits through g.
 func (s *Store) SetGuard(g Guard) { s.guard.Store(&g) }
 
 // SetJournal makes this node commit the result of extend instead of each later batch for the control shard. extend may

@@ -24,7 +24,7 @@ const (
 	maxTokenNodes = 7
 )
 
-// Token is what a new node needs to join.
+// Token is a join token for a new node.
 type Token struct {
 	Addresses []string // addresses of nodes
 	Authority []byte   // public key that identifies the cluster
@@ -32,7 +32,7 @@ type Token struct {
 	keys      [][]byte // keys of the nodes at Addresses
 }
 
-// invitation is what the cluster keeps of a token.
+// invitation is the cluster's stored record of a join token.
 type invitation struct {
 	Hash    string    `json:"hash"`
 	Expires time.Time `json:"expires"`
@@ -135,7 +135,7 @@ func (r *Roster) Tokens() []TokenInfo {
 	return all
 }
 
-// RevokeToken makes the token with an id useless. A node that the token has admitted stays in the roster.
+// RevokeToken revokes the join token with the given ID. A node that the token has admitted stays in the roster.
 func (r *Roster) RevokeToken(id string) {
 	r.Invitations = slices.DeleteFunc(r.Invitations, func(i invitation) bool { return i.id() == id })
 }

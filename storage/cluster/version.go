@@ -22,7 +22,7 @@ import (
 // The new version is committed on the condition that the roster is the one whose nodes were asked. An admission has
 // the same condition and compares the version of the new node, so no older node can join in between.
 
-// methodVersion asks a node for the version of its program.
+// methodVersion asks a node for its binary's version.
 const methodVersion peer.Method = 15
 
 // versionInterval is how often the coordinator asks the nodes while the cluster has a lower version than it has itself.
@@ -99,8 +99,7 @@ func (n *Node) followVersions(ctx context.Context) {
 	}
 }
 
-// raiseVersion sets the version of the cluster to the lowest version of its nodes. The error names a node that prevents
-// that.
+// raiseVersion sets the cluster version to the lowest version of its nodes. The error names a node that prevents that.
 func (n *Node) raiseVersion(ctx context.Context) error {
 	if m := n.Roster().Find(n.laggard); m != nil { // spares the calls to all other nodes
 		if v, err := n.askVersion(ctx, m.ID); err != nil || v <= n.store.Version() {

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// The background work of the index shards is divided among the workers: the active storing nodes that run their jobs
+// The background work of the index shards is divided among the workers: the active storage nodes that run their jobs
 // and can read the metadata store. The coordinator lists the workers in a row, so that all nodes agree on them even
 // while some cannot reach each other. Rendezvous hashing gives each shard a worker, so a worker that comes or goes
 // moves only its own shards. Without the row, the coordinator has all shards.

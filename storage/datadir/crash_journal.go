@@ -8,7 +8,7 @@ import (
 
 const crashJournalFile = "crashes.json"
 
-// CrashJournal returns what SaveCrashJournal was last given, or nil if that cannot be read.
+// CrashJournal returns the data last passed to SaveCrashJournal, or nil if that cannot be read.
 func (d *Dir) CrashJournal() []byte {
 	data, _ := os.ReadFile(filepath.Join(d.Path(), crashJournalFile)) // its loss only delays a quarantine
 	return data

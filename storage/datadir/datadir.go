@@ -99,7 +99,7 @@ type Manifest struct {
 	// InstanceDevice holds the directory of instances, unless it is 0; see Devices.PrepareInstances.
 	InstanceDevice blobref.DeviceID `json:"instanceDevice,omitempty"`
 
-	// Served is how the server was last started; see Remember.
+	// Served records how the server was last started; see Remember.
 	Served *Served `json:"served,omitempty"`
 
 	// Wrapping is set if the files with keys are encrypted; see RunKeyCommand.
@@ -122,7 +122,7 @@ type Manifest struct {
 // Dir is the data directories of a server, which this process has locked.
 type Dir struct {
 	path      string // where it was opened
-	storePath string // which had the newest copy of the metadata store then
+	storePath string // the directory which had the newest copy of the metadata store then
 	lock      *os.File
 	manifest  Manifest
 	fresh     bool

@@ -202,8 +202,8 @@ func (ds *Devices) Add(
 	return id, f, err
 }
 
-// prepareRing is for the first start of a node that has joined. From then on, replicas are kept on different nodes even
-// if these differ in size. Devices that an interrupted first start has added get their weight.
+// prepareRing updates the ring at the first start of a node that has joined. From then on, replicas are kept on
+// different nodes even if these differ in size. Devices that an interrupted first start has added get their weight.
 func (ds *Devices) prepareRing(ctx context.Context) error {
 	if !ds.cfg.Joined || len(ds.cfg.DataDirs) == 0 || ds.dir.Started() {
 		return nil
@@ -285,8 +285,8 @@ func (ds *Devices) pathOf(d ring.Device) string {
 	return d.Hint
 }
 
-// followLabels gives the ring the paths of the devices that have moved. A missing device whose path another has taken
-// gets a path that has become free, which is where its disk is likely to be.
+// followLabels updates the ring's paths for devices that have moved. A missing device whose path another has taken gets
+// a path that has become free, which is where its disk is likely to be.
 func (ds *Devices) followLabels(ctx context.Context) error {
 	moved, taken := make(map[blobref.DeviceID]string), make(map[string]bool)
 	var free []string
@@ -316,7 +316,7 @@ func (ds *Devices) followLabels(ctx context.Context) error {
 	return err
 }
 
-// matchDirs makes the new --data directories devices. Devices that were added to the running server need no --data,
+// matchDirs adds new --data directories as devices. Devices that were added to the running server need no --data,
 // because the ring knows their directories.
 func (ds *Devices) matchDirs(ctx context.Context) error {
 	var added []ring.Device

@@ -25,7 +25,7 @@ type disk struct {
 
 	// Dir.mu guards these fields.
 	fault   error // why the directory is not used
-	current bool  // it has the small files as they are now
+	current bool  // its copies of the small replicated files are up to date
 
 	mu     sync.Mutex
 	held   []io.Closer // the lock and the socket
@@ -252,8 +252,8 @@ func (d *Dir) replicate() {
 	}
 }
 
-// CheckDisks stops using the directories that fail or hang, and takes back those that work again. A running server must
-// call it every few seconds.
+// CheckDisks stops using the directories that fail or hang, and resumes using those that work again. A running server
+// must call it every few seconds.
 func (d *Dir) CheckDisks() {
 	d.checking.Lock()
 	defer d.checking.Unlock()
@@ -289,8 +289,8 @@ func (d *Dir) CheckDisks() {
 
 var errNotChecked = errors.New("the directory has not been checked yet")
 
-// setDisks makes paths the directories of the server. They must have their labels. A directory that leaves loses its
-// small files, unless the server was opened there.
+// setDisks sets the server's directories. They must have their labels. A directory that is removed loses its small
+// files, unless the server was opened there.
 func (d *Dir) setDisks(paths []string) error {
 	have := pathsOf(d.all())
 	for _, path := range paths {

@@ -58,7 +58,7 @@ func runKeyCommand(ctx context.Context, command string) ([]byte, error) {
 	secret := bytes.TrimSpace(out.data)
 	switch {
 	case err != nil:
-		// Not wrapped: the command's exit status is not that of this binary.
+		// Not wrapped: the command's exit status must not become this process's exit status.
 		return nil, fmt.Errorf("%w (%s), so the keys cannot be read; nothing was changed: %.300s", ErrKeyCommand,
 			cmp.Or(context.Cause(ctx), err).Error(), strings.Join(strings.Fields(string(message.data)), " "))
 	case len(secret) < minSecret || len(out.data) > maxSecret:

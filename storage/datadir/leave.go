@@ -77,7 +77,7 @@ func (d *Dir) Kept() (paths []string) {
 	return paths
 }
 
-// TakeDevice makes the device of another node in the data directory path a device of this server.
+// TakeDevice adopts another node's device, in the data directory path, as a device of this server.
 func (d *Dir) TakeDevice(path string, id uint16) error {
 	data, err := json.Marshal(Device{Region: d.ID(), ID: id})
 	if err != nil {

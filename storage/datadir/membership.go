@@ -12,7 +12,7 @@ import (
 // ErrInCluster means that a command does not work on the directory of a node.
 var ErrInCluster = errors.New("this server is a node of a cluster")
 
-// Membership is what a node needs before it can read the metadata store.
+// Membership holds the cluster information that a node needs before it can read the metadata store.
 type Membership struct {
 	Address string `json:"address"` // where the node listens for other nodes
 	// addresses of the nodes when this node joined; none for the first node

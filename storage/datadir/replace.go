@@ -35,7 +35,7 @@ func (ds *Devices) Reconcile(ctx context.Context) error {
 	return ds.cfg.Store.reconcile(ctx, ds.own)
 }
 
-// copyStore is the last step of a change of the devices. The change stands even if the copies have to wait.
+// copyStore is the last step of a change of the devices. The change remains in effect even if the copies have to wait.
 func (ds *Devices) copyStore(ctx context.Context) {
 	if err := ds.cfg.Store.reconcile(ctx, ds.own); err != nil {
 		ds.cfg.Logger.Warn("the store and the keys get their copies later", "err", err)
@@ -106,7 +106,7 @@ func (ds *Devices) Replace(ctx context.Context, id blobref.DeviceID, path string
 	if err := ds.Manager.Reopen(ctx, id); err != nil {
 		return err
 	}
-	// The new ring version makes all nodes look for what the device lacks.
+	// The new ring version makes all nodes look for replicas that are missing from the device.
 	_, err := ds.Manager.Change(ctx, func(b *ring.Builder) error { return b.Activate(id) })
 	ds.copyStore(ctx)
 	return err

@@ -2,14 +2,14 @@ package datadir
 
 import "reflect"
 
-// Served is how a server was started on a data directory. This package does not know what the settings mean.
+// Served records how a server was started on a data directory. This package does not know what the settings mean.
 type Served struct {
 	// Path is the first data directory of that start. The settings do not hold for a copy at another path.
 	Path     string              `json:"path"`
 	Settings map[string][]string `json:"settings"`
 }
 
-// Remember records how the server was started. nil forgets that.
+// Remember records how the server was started. nil clears the record.
 func (d *Dir) Remember(s *Served) error {
 	if reflect.DeepEqual(d.manifest.Served, s) {
 		return nil

@@ -196,8 +196,8 @@ func (s *Store) Snapshots() string {
 	return filepath.Join(append(s.paths(), s.dir.Path())[0], "snapshots")
 }
 
-// reconcile gives the keys to all directories of the server, and the metadata store to the best that work. Copies tells
-// what is missing afterwards.
+// reconcile copies the keys to all directories of the server, and the metadata store to the best working ones. Copies
+// reports what is missing afterwards.
 func (s *Store) reconcile(ctx context.Context, own func() []ring.Device) error {
 	s.reconciling.Lock()
 	defer s.reconciling.Unlock()
@@ -265,7 +265,8 @@ type Copies struct {
 	Faults map[string]string
 }
 
-// Copies does no I/O. It returns the zero value on a compute-only node.
+// Copies reports the copies of the metadata store and the keys, without any I/O. It returns the zero value on a
+// compute-only node.
 func (s *Store) Copies() Copies {
 	p := s.placed.Load()
 	if p == nil {

@@ -17,7 +17,7 @@ import (
 // storeLabel is the file that marks a directory for a copy of the metadata store, which is not a device.
 const storeLabel = "aureole-store"
 
-// contents is what a directory holds. Disks are known by that, and not by their paths or their order.
+// contents describes a directory's contents. Disks are identified by their contents, not by path or order.
 type contents struct {
 	path      string
 	err       error    // why the directory cannot be read

@@ -21,7 +21,7 @@ import (
 // twice: encrypted with the secret that the command prints, and with the recovery passphrase. Every reader also takes a
 // file in plaintext, so a crash while the files are being converted loses nothing.
 
-// Wrapping is how a data directory gets the key that its files with keys are encrypted with.
+// Wrapping describes how to obtain the key that encrypts a data directory's key files.
 type Wrapping struct {
 	Command      string `json:"command"` // for sh -c
 	ByCommand    []byte `json:"byCommand"`
@@ -131,8 +131,7 @@ func OpenSecrets(path string) (Secrets, error) {
 	return Secrets{key}, nil
 }
 
-// Secrets returns the Secrets of the directory. Unless [Dir.UseKeyCommand] was called, the first call is that of
-// OpenSecrets.
+// Secrets returns the Secrets of the directory. Unless [Dir.UseKeyCommand] was called, the first call runs OpenSecrets.
 func (d *Dir) Secrets() (Secrets, error) {
 	if s := d.secrets.Load(); s != nil {
 		return *s, nil

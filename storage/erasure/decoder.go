@@ -198,7 +198,7 @@ func (d *Decoder) failure() error {
 	return err
 }
 
-// Close ends all calls of the sources.
+// Close cancels all outstanding reads from the sources.
 func (d *Decoder) Close() error {
 	for _, s := range d.sources {
 		s.close(d.codec)

@@ -145,7 +145,8 @@ func (e *Export) Finish(ctx context.Context) error {
 	return Forget(ctx, e.to)
 }
 
-// Forget removes what the copy of a store knows of a database. The copy must have all rows of the object index.
+// Forget removes the external database settings from a copy of the metadata store. The copy must have all rows of the
+// object index.
 func Forget(ctx context.Context, store kv.Store) error {
 	b := new(kv.Batch)
 	b.Delete([]byte(cluster.IndexRow))

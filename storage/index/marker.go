@@ -23,7 +23,7 @@ const (
 	markerMoved  = "moved"  // for ever
 )
 
-// maxFreeze is how long a commit waits for a cutover before it takes the mover for dead.
+// maxFreeze is how long a commit waits for a cutover before it assumes that the migrating node has died.
 const maxFreeze = 3 * time.Second
 
 var errMarked = errors.New("index: the shard is frozen or has moved")
@@ -48,7 +48,7 @@ func (s *Store) readMarker(ctx context.Context, shard kv.Shard) (marker, error) 
 	return m, err
 }
 
-// noteMoved also has this node compact the deleted rows away.
+// noteMoved records that a shard has moved, and triggers compaction of its deleted local rows.
 func (s *Store) noteMoved(shard kv.Shard) {
 	if !s.moved[shard].Swap(true) {
 		s.Freed(shard, s.Size(shard, nil, nil))

@@ -212,7 +212,7 @@ func (m *mover) replaceToken(ctx context.Context) error {
 	return err
 }
 
-// load also keeps the head of the shard above all revisions and views of the embedded shard so far.
+// load keeps the head of the shard above all revisions and views of the embedded shard so far.
 func (m *mover) load(ctx context.Context, b *kv.Batch, revisions []kv.Index) error {
 	if m.token == nil {
 		b.IfAbsent([]byte(ownRow))
@@ -222,7 +222,7 @@ func (m *mover) load(ctx context.Context, b *kv.Batch, revisions []kv.Index) err
 	return m.db.Load(ctx, m.shard, b, revisions, m.applied+1)
 }
 
-// copyPage writes only how the next page differs from what an earlier mover has left.
+// copyPage copies the next page of rows. It writes only the rows that differ from an earlier attempt's copy.
 func (m *mover) copyPage(ctx context.Context) error {
 	p, err := m.nextPage(ctx)
 	if err != nil {

@@ -23,7 +23,7 @@ const (
 	recordInterval = 30 * time.Second
 )
 
-// Status is what a node has seen of the object index. The JSON names are on the wire between nodes.
+// Status is a node's view of the object index. The JSON names are part of the wire format between nodes.
 type Status struct {
 	State cluster.IndexState `json:"state"`
 	// Once a move has begun, Moved of the Total embedded index shards are in the database.
@@ -211,7 +211,7 @@ func (s *Store) AcceptLoss(ctx context.Context) error {
 	return s.recordHeads(ctx, db)
 }
 
-// raise gives the index shards before end a head of at least floor, and changes no row.
+// raise raises the head of each index shard before end to at least floor, and changes no row.
 func raise(ctx context.Context, db Database, end kv.Shard, floor kv.Index) (err error) {
 	for shard := kv.Control + 1; shard < end && err == nil; shard++ {
 		b := new(kv.Batch)

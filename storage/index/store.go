@@ -77,7 +77,7 @@ const (
 	errUnused = unavailableError("the shard is not used before the index is external")
 )
 
-// Store is the store for the rows of objects. The methods that it gets from cluster.Store know only embedded shards.
+// Store is the store for object rows. The methods that it inherits from cluster.Store cover only embedded shards.
 type Store struct {
 	*cluster.Store
 	cfg  Config

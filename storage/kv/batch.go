@@ -15,7 +15,7 @@ const (
 	CondExists                       // the key exists, with any revision
 	CondRevision                     // the key has the revision Revision
 	CondValue                        // the data of the key equals Value
-	// the counter of the key plus what this batch adds to it is at most Limit; for quotas
+	// the key's counter, including this batch's additions, is at most Limit; used for quotas
 	CondAtMost
 )
 

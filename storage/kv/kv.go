@@ -103,7 +103,7 @@ type Result struct {
 	Index Index // index of the commit, which is the revision of all keys that it has put
 }
 
-// Usage has metrics about an engine.
+// Usage holds statistics about an engine.
 type Usage struct {
 	DiskBytes     uint64 // size of the files of the store
 	FreeBytes     uint64 // free space of the device; 0 if unknown

@@ -31,7 +31,7 @@ func Read(ctx context.Context, s Store, shard Shard, read func(View) error) (err
 // many shards at once. The results are hints for work that is repeated: they may be stale, and may leave out shards
 // that are unavailable. The list of shards must not be empty.
 type Database interface {
-	// Occupied returns those of the shards that have a key within the bounds, in ascending order.
+	// Occupied returns the given shards that have a key within the bounds, in ascending order.
 	Occupied(ctx context.Context, shards []Shard, o ScanOptions) ([]Shard, error)
 	// CountRows returns the number of keys within the bounds in all of the shards together.
 	CountRows(ctx context.Context, shards []Shard, o ScanOptions) (int64, error)
@@ -45,8 +45,8 @@ func DatabaseOf(s Store) Database {
 	return nil
 }
 
-// Occupied returns those of some index shards that are worth a View for a job that looks for keys within the bounds.
-// With embedded shards, where a View is cheap, these are all of them.
+// Occupied filters the given index shards down to those that may have keys within the bounds. With embedded shards,
+// where a View is cheap, these are all of them.
 func Occupied(ctx context.Context, s Store, shards []Shard, o ScanOptions) ([]Shard, error) {
 	if db := DatabaseOf(s); db != nil && len(shards) > 0 {
 		return db.Occupied(ctx, shards, o)

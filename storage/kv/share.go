@@ -12,7 +12,7 @@ type Share interface {
 	// List, because the changes of the others are not reported.
 	Covers(prefix string) bool
 	// Sync returns an index that includes every commit before the call, once watchers can get the events up to it.
-	// Under AllowStale, the index may be that of the copy.
+	// Under AllowStale, the index may come from the local copy.
 	Sync(ctx context.Context) (Index, error)
 	// Index returns the last commit that the copy includes. Without Sync it lags for seconds while nothing changes.
 	Index() Index

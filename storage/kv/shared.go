@@ -10,7 +10,7 @@ type Shared interface {
 	// Coordinate and Coordinates are described at the functions of these names.
 	Coordinate(ctx context.Context, work func(context.Context))
 	Coordinates(ctx context.Context) bool
-	// Version returns the version of the cluster. See Reached.
+	// Version returns the cluster version. See Reached.
 	Version() Version
 	// Track adds or removes a cache that must be current before this process serves a request.
 	Track(s *Subscription, on bool)

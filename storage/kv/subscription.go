@@ -12,7 +12,7 @@ import (
 // resubscribeAfter is how long a subscription waits after an error.
 const resubscribeAfter = 200 * time.Millisecond
 
-// A List that takes longer than slowList has up to maxBacklog bytes of events kept for it.
+// If List takes longer than slowList, up to maxBacklog bytes of events are buffered for it.
 const slowList, maxBacklog = 500 * time.Millisecond, 256 << 20
 
 // Subscription lists and watches the control shard, and restarts after any error. It calls one function at a time.
@@ -33,7 +33,7 @@ type Subscription struct {
 	Prefix string
 
 	w       Watcher
-	backlog []Event // what w has returned during List
+	backlog []Event // events received from w during List
 	from    Index   // where w has begun
 	applied atomic.Uint64
 }

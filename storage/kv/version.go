@@ -7,8 +7,8 @@ import "errors"
 var ErrOlderVersion = errors.New("the data is too old for this program: start a build of commit 4c6df5bd on it once, " +
 	`on all nodes, until "aureole cluster status" shows version 9`)
 
-// Version numbers what a program can read and serve: its stored fields, its messages and its features. The version of
-// a cluster is the lowest that any of its nodes runs, and it only rises.
+// Version identifies what a release can read and serve: its stored fields, its messages and its features. The version
+// of a cluster is the lowest that any of its nodes runs, and it only rises.
 type Version int
 
 // The versions. A version belongs to a release, not to a feature, and gets a dated line that says what it adds. What it
@@ -24,8 +24,8 @@ const (
 // Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, even
 // after a restart. It does not block and costs no more than an atomic load.
 //
-// Nodes learn of a new version sequentially. So ask Reached only before writing a new field or accepting a new feature,
-// and read what other nodes have written without asking.
+// Nodes learn of a new version at different times. So check Reached only before writing a new field or accepting a new
+// feature, and accept other nodes' data unconditionally.
 func Reached(s Store, v Version) bool {
 	if shared, ok := s.(Shared); ok {
 		return shared.Version() >= v

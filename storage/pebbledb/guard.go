@@ -71,7 +71,7 @@ func (g *Guard) Fail(op, name string, err error) error {
 	return err
 }
 
-// Release ends all waits. It is called when the database is closed.
+// Release unblocks all waiters. It is called when the database is closed.
 func (g *Guard) Release() { g.once.Do(func() { close(g.stop) }) }
 
 // pause sleeps for d. It returns false if the guard was released before that.
@@ -104,7 +104,7 @@ func (g *Guard) untilSpace(name string, try func() error) error {
 	return err
 }
 
-// fileKind describes what an error of a file means.
+// fileKind determines how an I/O error on a file is handled.
 type fileKind uint8
 
 const (
@@ -156,7 +156,7 @@ func (g *Guard) make(op, name string, call func() (vfs.File, error)) (vfs.File, 
 	return &guardFile{File: f, g: g, kind: kind, name: g.PathBase(name)}, nil
 }
 
-// openFailed returns what Pebble gets if a file could not be opened.
+// openFailed returns the result to give Pebble if a file could not be opened.
 func (g *Guard) openFailed(kind fileKind, err error) (vfs.File, error) {
 	if kind == logFile {
 		return nullFile{}, nil

@@ -24,8 +24,8 @@ const maxEndorsements = 32
 // identity is the certificate of a node, followed by its endorsements. A node creates the certificate at each start,
 // so there is nothing to renew. Validity periods are not checked, so a wrong clock cuts no node off.
 //
-// The certificate is signed by the authority, whose key is derived from the secret of the cluster, because nodes
-// without keys of their own recognize each other by that signature. A node without the secret signs for itself.
+// The certificate is signed by the authority, whose key is derived from the cluster secret, because nodes without keys
+// of their own recognize each other by that signature. A node without the secret signs for itself.
 type identity struct {
 	key          ed25519.PrivateKey
 	authority    ed25519.PublicKey

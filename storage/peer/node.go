@@ -166,7 +166,7 @@ func New(cfg Config) (*Node, error) {
 // ID returns the id of this node.
 func (n *Node) ID() string { return n.cfg.ID }
 
-// Authority returns the public key that is derived from the secret of the cluster, or nil without the secret.
+// Authority returns the public key that is derived from the cluster secret, or nil without the secret.
 func (n *Node) Authority() []byte { return n.identity.authority }
 
 // Removed reports whether a storage node has reported that this node was removed.

@@ -8,14 +8,14 @@ import (
 	"net/netip"
 )
 
-// Trust says who belongs to the cluster. With the zero value, everybody who knows the secret of the cluster does.
+// Trust says who belongs to the cluster. With the zero value, everybody who knows the cluster secret does.
 //
 // A node that was unreachable does not know the nodes that have joined meanwhile, and may need one of them to catch up.
 // So a node that is not listed is accepted if a listed node has endorsed it, directly or through other nodes that are
 // not listed. An endorsement counts only if the endorser has the metadata store and was not removed.
 type Trust struct {
 	Nodes map[string]Trusted // keyed by id
-	// KeysOnly indicates that the secret of the cluster admits no node, except a listed node without a key.
+	// KeysOnly indicates that the cluster secret admits no node, except a listed node without a key.
 	KeysOnly bool
 	// Partial indicates that restricted nodes may be missing, also removed ones. So an endorsement admits no such node.
 	Partial bool
@@ -25,7 +25,7 @@ type Trust struct {
 
 // Trusted is what a node knows about another node.
 type Trusted struct {
-	Key     PublicKey // zero if the node proves who it is with the secret of the cluster
+	Key     PublicKey // zero if the node proves who it is with the cluster secret
 	Stores  bool      // it has a replica of the metadata store
 	Removed bool
 	// Restricted indicates that the node may call only the methods of HandleRestricted. A node without the metadata

@@ -71,8 +71,8 @@ func PeerUser(conn *net.UnixConn) (uint32, error) {
 	return peer.Uid, nil
 }
 
-// YieldToOthers gives this process the lowest priority for processors and disks, so that it does not slow down requests
-// to the server on the same machine. Errors are ignored, because priorities are only hints.
+// YieldToOthers gives this process the lowest priority for CPUs and disks, so that it does not slow down requests to
+// the server on the same machine. Errors are ignored, because priorities are only hints.
 func YieldToOthers() {
 	const (
 		lowest  = 19

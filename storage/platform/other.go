@@ -44,5 +44,5 @@ func Memory() int64 { return 0 }
 // PeerUser fails.
 func PeerUser(*net.UnixConn) (uint32, error) { return 0, errors.ErrUnsupported }
 
-// YieldToOthers asks for the lowest priority for processors.
+// YieldToOthers asks for the lowest priority for CPUs.
 func YieldToOthers() { _ = unix.Setpriority(unix.PRIO_PROCESS, 0, 19) }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Config configures the background work. Rates are in bytes per second, and 0 is no limit. Intervals are the time from
-// the end of a run to the start of the next, and 0 disables the worker.
+// Config configures the background work. Rates are in bytes per second, and 0 means no limit. Intervals are the time
+// from the end of a run to the start of the next, and 0 disables the worker.
 type Config struct {
 	ReplicateInterval time.Duration // between passes; changes of the ring and damage start one at once
 	ReplicateRate     int64         // rate limit of the node, in bytes of whole blobs

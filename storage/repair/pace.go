@@ -22,7 +22,7 @@ const (
 	// blob counts as that much.
 	burst = 2 << 20
 	// The repair of a blob of largeBlob bytes keeps a core or a disk busy. More such repairs than the node has cores or
-	// disks only evict each other's buffers from the processor's caches.
+	// disks only evict each other's buffers from the CPU's caches.
 	largeBlob = 4 << 20
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// Status is the state of one node's replicator. The JSON names are on the wire between nodes.
+// Status is the state of one node's replicator. The JSON names are part of the wire format between nodes.
 type Status struct {
 	Due      bool        `json:"due,omitempty"`  // a pass was requested and has not ended yet
 	Last     *PassResult `json:"last,omitempty"` // result of the last complete pass; nil before the first

@@ -146,7 +146,7 @@ func receive(c *peer.Conn, buf []byte) ([]byte, error) {
 	return c.Receive(buf)
 }
 
-// finish ends a call. It returns what follows the status, or the error that the status stands for.
+// finish completes a call. It returns the payload after the status, or the error that the status encodes.
 func finish(c *peer.Conn) (*peer.Decoder, error) {
 	p, err := receive(c, nil)
 	if err != nil {

@@ -21,8 +21,8 @@ const methodUsage peer.Method = 24
 // of a response begins with a status. Before that frame, opRead, opList and opDigests send frames of data and an empty
 // frame.
 //
-// A flag turns opStat into Device.Find. A ring version, as the size in the first reference of opDelete, turns that into
-// Device.DeleteSurplus.
+// Two operations are overloaded. With a flag set, opStat means Device.Find. If the size field of opDelete's first
+// reference holds a ring version, opDelete means Device.DeleteSurplus.
 const (
 	opWrite      = 1
 	opRead       = 2
@@ -133,7 +133,7 @@ func decodeRef(d *peer.Decoder) (r blobref.Ref) {
 	return r
 }
 
-// appendInfo encodes in without the place of the blob, which means nothing on another node.
+// appendInfo encodes in without the location of the blob, which means nothing on another node.
 func appendInfo(m peer.Message, in blob.Info) peer.Message {
 	return appendRef(m, in.Ref).Bytes(in.Owner).Uint(uint64(in.Created.UnixNano()))
 }

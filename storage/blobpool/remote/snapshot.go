@@ -42,7 +42,7 @@ func (h *Hold) Snapshot() (uint64, error) {
 	return number, d.Err
 }
 
-// Close ends the hold and removes the snapshot.
+// Close releases the hold and removes the snapshot.
 func (h *Hold) Close() { h.c.Close() }
 
 // OpenSnapshot is like Open, for a snapshot of the device. It can only be read.

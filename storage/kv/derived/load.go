@@ -116,7 +116,7 @@ func (t *Table) Resume(ctx context.Context, v kv.View, s Source) error {
 	for _, key := range slices.Sorted(maps.Keys(changed)) {
 		value, err := v.Get([]byte(key))
 		if err = cmp.Or(ctx.Err(), t.Err(), err); err != nil && !errors.Is(err, kv.ErrNotFound) {
-			t.failure.Store(&err) // the entries are those of no commit
+			t.failure.Store(&err) // the entries do not match any commit
 			return err
 		}
 		s.Set([]byte(key), value)
@@ -135,7 +135,7 @@ func (t *Table) finish(v kv.View) error {
 	return t.Err()
 }
 
-// Changed is like that of a [Disk].
+// Changed behaves like [Disk.Changed].
 func (t *Table) Changed(after, upTo kv.Index, f func(key, end []byte, index kv.Index)) error {
 	if t.disk == nil {
 		return kv.ErrCompacted

@@ -1,4 +1,4 @@
-// Package derived holds what a node computes from the control shard rows, such as a secondary index.
+// Package derived holds tables that a node computes from the control shard rows, such as a secondary index.
 //
 // A small [Table] is only in memory, and is computed at each start. A large Table is on the node's own [Disk], with the
 // index of the last commit that it includes. After a restart, only the rows that have changed since then are read.
@@ -50,7 +50,7 @@ type Disk interface {
 // ErrBusy means that a Disk will take a write later.
 var ErrBusy = errors.New("derived: the disk is busy")
 
-// entryOverhead is about what an entry takes in memory besides its key and its value.
+// entryOverhead is an entry's approximate memory use besides its key and its value.
 const entryOverhead = 64
 
 // Table is a sorted map. Get, Scan and Err may be called concurrently with each other; other calls need exclusive use.
@@ -59,7 +59,7 @@ const entryOverhead = 64
 // Err before it acts on what it has read.
 type Table struct {
 	disk    Disk // may be nil
-	spilled bool // disk has entries, which changes overrides
+	spilled bool // some entries are on disk; the ones in changes take precedence
 	changes changeMap
 	bytes   int      // total size of changes
 	index   kv.Index // the last commit that the entries include; 0 while they are incomplete

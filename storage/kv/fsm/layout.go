@@ -51,7 +51,8 @@ const (
 
 	storeShard = 0xFFFF // shard number for data about the whole store
 
-	// DerivedPrefix begins the Pebble keys of what a node computes for itself: the class 2 of that shard number.
+	// DerivedPrefix is the Pebble key prefix of the tables that a node computes for itself: the class 2 of that shard
+	// number.
 	DerivedPrefix = "\xff\xff\x02"
 )
 

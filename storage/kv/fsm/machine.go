@@ -105,7 +105,7 @@ func atMost(v int64, b *kv.Batch, c *kv.Cond) bool {
 	return ok && sum <= c.Limit
 }
 
-// delta returns the sum of what b adds to the counter of key.
+// delta returns the total that b adds to the counter of key.
 func delta(b *kv.Batch, key []byte) int64 {
 	for i := range slices.Backward(b.Ops) { // additions are mostly at the end
 		if o := &b.Ops[i]; o.Kind == kv.OpAdd && bytes.Equal(o.Key, key) {

@@ -21,8 +21,8 @@ const (
 	crashKeys    = 4 // keys that each commit of a writer writes together
 )
 
-// witness is what the clients of a writer know: the number of its last commit that must survive a crash. Odd commits
-// write their number to the keys, and even ones delete the keys.
+// witness records what a writer's clients have observed: the number of its last commit that must survive a crash. Odd
+// commits write their number to the keys, and even ones delete the keys.
 type witness struct {
 	tried atomic.Uint64 // last commit that was begun
 	known atomic.Uint64 // last commit that has returned or was seen by a reader

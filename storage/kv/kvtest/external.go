@@ -11,7 +11,7 @@ import (
 )
 
 // External is a store whose index shards have the limits and the failures of a database, for tests of its users. Keys
-// end at 3,070 bytes, and a View ends after 30 seconds.
+// are limited to 3,070 bytes, and a View expires after 30 seconds.
 type External struct {
 	kv.Store
 	RowDelay time.Duration // time that a step of an iterator takes

@@ -17,7 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// fault makes operations of some kinds fail for some files. It begins with the after-th one after it was armed.
+// fault makes operations of some kinds fail for some files. It starts at operation number after, counted from when it
+// is armed.
 type fault struct {
 	name  string
 	ops   []fsOp

@@ -11,9 +11,9 @@ import (
 // Store implements kv.Store with Pebble.
 type Store struct{ methods }
 
-// methods are those of Store; pebbleStore implements and documents them. The interface exists for the build time: every
-// package that can reach a Pebble type through fields, even unexported ones, compiles Pebble's generic code again,
-// which takes more than a second each time.
+// methods is the method set of Store; pebbleStore implements and documents them. The interface exists to reduce build
+// time: every package that can reach a Pebble type through fields, even unexported ones, compiles Pebble's generic code
+// again, which takes more than a second each time.
 type methods interface {
 	kv.Store
 	derivedDisk(name, settings string) derived.Disk

@@ -147,7 +147,8 @@ func (sh *shard) refuse(ctx context.Context, b *kv.Batch, err error) error {
 // put more to name what it deletes.
 const spareLen = 16 << 10
 
-// rangeLen is what a deleted range counts, since its rows are not known. They may be the parts of a large upload.
+// rangeLen is the assumed size of a deleted range, since its rows are not known. They may be the parts of a large
+// upload.
 const rangeLen = 1 << 20
 
 // Admit returns an error if the store has failed, or if there is not enough space for the batch.

@@ -70,8 +70,8 @@ func readError(err error) error {
 	return err
 }
 
-// OnDamage makes f the function that is called when a read meets damage, or a device that cannot read. The reader gets
-// the error that f returns. f must not block.
+// OnDamage registers f to be called when a read hits corruption or an I/O error. The reader gets the error that f
+// returns. f must not block.
 func (st *pebbleStore) OnDamage(f func(error) error) { st.onDamage.Store(&f) }
 
 // readError is like the function of that name, and also reports the damage.

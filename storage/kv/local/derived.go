@@ -269,7 +269,7 @@ func (d *derivedDisk) Changed(after, upTo kv.Index, f func(key, end []byte, inde
 	for index := after + 1; index <= upTo; index++ {
 		value, err := d.get(journalKey(index))
 		noted, changed, _ := fsm.Split(value)
-		if noted != index { // overwritten, or part of an Import, or committed by a program without a journal
+		if noted != index { // overwritten, or part of an Import, or committed by a release without a journal
 			return cmp.Or(err, kv.ErrCompacted)
 		}
 		for fields := derived.Fields(changed); len(fields) > 0; {

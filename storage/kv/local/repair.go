@@ -164,7 +164,7 @@ func (st *pebbleStore) replace(r *RepairReport) (err error) {
 	return err
 }
 
-// installCopy gives the name dir to the complete copy. It returns the new name of what was in dir, if anything.
+// installCopy renames the complete copy to dir. It returns the new name of the previous dir, if there was one.
 func installCopy(fsys vfs.FS, dir string) (kept string, err error) {
 	if _, err := fsys.Stat(dir); !oserror.IsNotExist(err) {
 		kept = dir + ".damaged"

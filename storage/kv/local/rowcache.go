@@ -23,13 +23,13 @@ import (
 // Most requests read a few small rows, such as the record of an object or a counter, or check that a key is absent. A
 // read from Pebble searches every memtable and every level, even if all blocks are cached. That was 17 % of the CPU
 // time of a HEAD. The row cache returns such rows with one hash lookup. The difficulty is that readers do not take the
-// lock of the shard: a reader can get a value from Pebble, lose the processor while a commit replaces that value, and
-// then put the old value into the cache.
+// lock of the shard: a reader can get a value from Pebble, lose the CPU while a commit replaces that value, and then
+// put the old value into the cache.
 //
 // # Invariants
 //
 //  1. A usable row of the cache is exactly what Pebble would return: the stored value with its revision, or "absent".
-//     So the cache has no say in durability. Store.Get waits until a revision is durable, wherever the row came from.
+//     So the cache does not affect durability. Store.Get waits until a revision is durable, wherever the row came from.
 //  2. Each change of a shard goes through cachedReader.write, under the lock of the shard. The counter
 //     cachedReader.writes is incremented before and after the change, so the counter is odd during a write.
 //  3. A row enters the cache only if the counter was even before the read from Pebble, and still has that value while
@@ -83,7 +83,7 @@ type rowSet struct {
 	rows rowList
 }
 
-// rowList has rows in the order of their use. The last one was used longest ago.
+// rowList holds rows in LRU order, with the least recently used one last.
 type rowList [rowsPerSet]cachedRow
 
 type cachedRow struct {

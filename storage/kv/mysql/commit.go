@@ -196,7 +196,7 @@ func (c *changes) sum(key []byte, delta int64) (sum int64, fits bool, err error)
 	return sum, (sum > old) == (delta > 0), err
 }
 
-// apply gives the next index to a batch that has passed check.
+// apply assigns the next index to a batch that has passed check.
 func (c *changes) apply(ctx context.Context, b batch) error {
 	c.tx.head = max(c.tx.head+1, b.floor)
 	c.tx.changed = true

@@ -25,7 +25,7 @@ const (
 	// uncounted represents the number of keys of a shard that was larger when Recount saw it.
 	uncounted = 1 << 62
 
-	// format ends the identity. Heads of formerFormat have no number of keys, and their shards no tail.
+	// format is the suffix of the identity. Heads of formerFormat have no key count, and their shards no tail.
 	format, formerFormat = "format 6", "format 1"
 )
 
@@ -112,7 +112,7 @@ func (s *Store) checkShards(ctx context.Context, heads []kv.Value) (partial erro
 // a head is missing.
 func (s *Store) Recount(ctx context.Context) error { return s.recount(ctx, true) }
 
-// recount gives a tail and the number of their keys to all shards, or to those of formerFormat.
+// recount writes the tail and the key count of all shards, or only of those in formerFormat.
 func (s *Store) recount(ctx context.Context, all bool) error {
 	heads, err := s.readRows(ctx, headKey)
 	if err != nil {

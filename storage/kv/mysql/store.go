@@ -52,7 +52,7 @@ type Store struct {
 	views, watchers    atomic.Int64
 }
 
-// shard is what a Store remembers about a shard.
+// shard is a Store's in-memory state for one shard.
 type shard struct {
 	store   *Store
 	number  kv.Shard

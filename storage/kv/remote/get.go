@@ -81,7 +81,7 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 func (st *Store) get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error) {
 	q := st.gets[s]
 	own := q.add(key)
-	var beside slots // nil until the Get may make a call beside that of another Get
+	var beside slots // nil until the Get may run concurrently with another Get's call
 	for queued := time.After(maxQueued); ; {
 		select {
 		case got := <-own.response:

@@ -16,16 +16,16 @@ type Guard interface {
 	Commit(ctx context.Context, node string, s kv.Shard, b *kv.Batch) error
 	// Get reads a row for a node.
 	Get(ctx context.Context, node string, s kv.Shard, key []byte) (kv.Value, error)
-	// View returns what a node may read of a view. The caller closes only v.
+	// View returns the part of a view that a node may read. The caller closes only v.
 	View(ctx context.Context, node string, s kv.Shard, v kv.View) kv.View
-	// Events returns what a node may read of consecutive events, of which there may be none.
+	// Events filters consecutive events down to what a node may read. There may be no events.
 	Events(ctx context.Context, node string, s kv.Shard, events []kv.Event) ([]kv.Event, error)
 }
 
 func (sv *server) guards(c *peer.Conn) bool { return sv.Guard != nil && c.Restricted() }
 
-// authorizeBatch returns nil if the caller may commit a batch. Its error stands for that of the commit, and may be a
-// *kv.ConditionError.
+// authorizeBatch returns nil if the caller may commit a batch. Its error is returned as the commit's error, and may be
+// a *kv.ConditionError.
 func (sv *server) authorizeBatch(ctx context.Context, c *peer.Conn, s kv.Shard, b *kv.Batch) error {
 	switch {
 	case !c.Restricted():

@@ -52,7 +52,7 @@ func (m *member) finish(result kv.Result, err error) {
 	close(m.done)
 }
 
-// Commit is like that of kv.Store for a valid batch.
+// Commit is like kv.Store.Commit, for a valid batch.
 func (j *joiner) Commit(ctx context.Context, b *kv.Batch) (kv.Result, error) {
 	m := &member{Batch: b, reserve: kv.ReserveOf(ctx), done: make(chan struct{})}
 	j.mu.Lock()

@@ -26,10 +26,10 @@ const (
 	// See share.Router.
 	opResume = 7 // index, sums -> delta (see sendDelta), news
 	opDelta  = 8 // token, milliseconds to wait -> delta, news
-	opSync   = 9 // token, perhaps the sum of the last news -> index, whether the share is unchanged, news
+	opSync   = 9 // token, perhaps the hash of the last news -> index, whether the share is unchanged, news
 
 	// Each has one frame in either direction.
-	opSingle = 10 // opResume or opDelta, the sum of the last news, its fields -> its response, or kv.ErrTooLarge
+	opSingle = 10 // opResume or opDelta, the hash of the last news, its fields -> its response, or kv.ErrTooLarge
 	opOpen   = 11 // -> index, id of a view
 	opRead   = 12 // id, a frame of opView -> its response
 )

@@ -13,7 +13,7 @@ import (
 // never wait in these queues.
 const (
 	maxPaced = 4 // calls of each kind at a time
-	// maxHeld is how long a call counts. So neither a lost server nor views within views can stop a queue.
+	// maxHeld limits how long a call holds its slot, so that neither a lost server nor nested views can block a queue.
 	maxHeld = time.Second
 )
 

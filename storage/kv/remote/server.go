@@ -38,7 +38,7 @@ func Serve(node *peer.Node, store *replicated.Store, cfg ServerConfig) Committer
 	}
 	sv.heartbeats = &joiner{commit: commit, delay: heartbeatDelay, maxLen: heartbeatsLen}
 	sv.reports = &joiner{commit: commit, delay: commitDelay, maxLen: jointLen}
-	// The largest request has a sum for each row of a share.
+	// The largest request has a hash for each row of a share.
 	node.HandleRestricted(method, peer.Rule{Name: "records", MaxRequest: 16 << 20, Rate: 2000, Parallel: 64}, sv.serve)
 	return sv.reports.Commit
 }
@@ -63,8 +63,8 @@ type silentNodes struct {
 
 const sameNews = "="
 
-// appendNews appends the leader of the control shard, and the nodes that do not respond. If the caller has sent
-// the sum of those, it gets sameNews instead.
+// appendNews appends the leader of the control shard, and the nodes that do not respond. If the caller has sent the
+// hash of those, it gets sameNews instead.
 func (sv *server) appendNews(m peer.Message, known uint64) peer.Message {
 	silent := sv.silent.Load()
 	if silent == nil || time.Since(silent.at) > gather { // Down looks at every node
@@ -216,7 +216,7 @@ func (sv *server) events(
 	return m, err
 }
 
-// maxViewAge ends a view even if it is being read. A view keeps deleted rows on the server's disk.
+// maxViewAge expires a view even if it is being read. A view keeps deleted rows on the server's disk.
 const maxViewAge = time.Hour
 
 // view serves the reads of a view until its caller closes the view or disconnects, at most for maxViewAge.

@@ -20,7 +20,7 @@ type follower struct {
 	share.Rules
 	st      *Store
 	copy    *share.Copy
-	awaited chan struct{} // tells that somebody waits for the next delta
+	awaited chan struct{} // signals that a caller is waiting for the next delta
 	stopped chan struct{}
 	commits joiner
 

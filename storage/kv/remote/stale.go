@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Reads under kv.AllowStale come from the copy of the share. They never go back behind what this node has seen: each
-// commit and each read from a server notes how new the copy must be before it is read again.
+// Reads under kv.AllowStale come from the copy of the share. They never return older data than what this node has seen:
+// each commit and each read from a server records how new the copy must be before it is read again.
 
 // saw records that this node has seen the commit index. 0 means any commit so far.
 func (f *follower) saw(index kv.Index) {

@@ -126,7 +126,7 @@ func (f *feed) next(ctx context.Context, after kv.Index) ([]kv.Event, error) {
 	return events, err
 }
 
-// pause lets events gather, unless somebody waits for them.
+// pause waits for events to accumulate, unless a caller is waiting for them.
 func (f *feed) pause(ctx context.Context, after kv.Index) {
 	t := time.NewTimer(gather - time.Since(f.fetched))
 	defer t.Stop()

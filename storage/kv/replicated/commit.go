@@ -112,7 +112,7 @@ func (g *group) unregister(id proposalID) {
 	delete(g.proposals, id)
 }
 
-// abandonProposals ends all proposals with an unknown outcome. It is called before a snapshot is imported, because the
+// abandonProposals fails all proposals with an unknown outcome. It is called before a snapshot is imported, because the
 // snapshot may include their entries.
 func (g *group) abandonProposals() {
 	g.mu.Lock()

@@ -178,7 +178,7 @@ func (g *group) unavailable(ctx context.Context) error {
 	return fmt.Errorf("%w: shard %d", kv.ErrUnavailable, g.shard)
 }
 
-// stopwatch tells how long a write to the disk has been running.
+// stopwatch measures how long a write to the disk has been running.
 type stopwatch struct{ since atomic.Pointer[time.Time] }
 
 func (s *stopwatch) start() { s.since.Store(new(time.Now())) }

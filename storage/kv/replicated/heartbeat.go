@@ -78,7 +78,7 @@ func (l *leadership) promptHeartbeats() {
 	}
 }
 
-// exchange makes the call of a beat. The terms in the response extend the leader leases of all shards that this node
+// exchange sends one heartbeat call. The terms in the response extend the leader leases of all shards that this node
 // leads.
 func (g *group) exchange(ctx context.Context, to string, b *heartbeatBatch) {
 	b.sent = time.Now()

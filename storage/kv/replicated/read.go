@@ -21,8 +21,8 @@ type readPoint struct {
 	revoked uint64    // reading.revoked when the request was sent
 }
 
-// reading is how a follower learns what it must have applied before it reads. Concurrent reads share one request to the
-// leader.
+// reading holds the state by which a follower learns which entry it must have applied before it reads. Concurrent reads
+// share one request to the leader.
 type reading struct {
 	requesting contextMutex
 	rounds     atomic.Uint64 // number of requests that were started

@@ -68,7 +68,7 @@ func (st *Store) checkStores() {
 // empty one; see Refill.
 func (st *Store) NeedsRefill() bool { return errors.As(st.Err(), new(damageError)) }
 
-// Damage describes what a node has set aside.
+// Damage describes the corrupt data that a node has set aside.
 type Damage struct {
 	State   *local.Store // the earlier state, whose intact shards are copied; nil if it was kept or cannot be opened
 	LostLog bool         // Config.Log is new
@@ -136,7 +136,7 @@ func (r *refill) retry(ctx context.Context, what string, try func() error) error
 	}
 }
 
-// copyShard gives a store the shard of another store, unless it has as much already.
+// copyShard copies a shard from another store, unless the destination is already as recent.
 func copyShard(ctx context.Context, to, from *local.Store, s kv.Shard) error {
 	if from.Position(s) <= to.Position(s) {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// What the logs keep.
+// Log retention limits.
 //
 // A node that lacks an entry which the leader has removed must get the whole shard. If the log is trimmed again while
 // that shard is on its way, the node needs the shard once more, and under steady writes it never catches up. So the
@@ -54,8 +54,8 @@ func (f *followers) observe(id string, needs positions) {
 // await keeps the entries for a node that has just returned, and may not have reported yet.
 func (f *followers) await(id string) { f.update(id, func(m *follower) { m.seen = time.Now() }) }
 
-// follower returns what a node needs. Until the node has reported, that is what this node has witnessed before it was
-// started.
+// follower returns the log entries that a node still needs. Until the node has reported, that is what this node has
+// witnessed before it was started.
 func (st *Store) follower(id string) follower {
 	return st.followers.update(id, func(m *follower) {
 		if m.seen.IsZero() {

@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
-// Salvage gives a state all that the stopped nodes of a cluster have left. It is the last resort when the majority is
-// lost permanently, and none of those nodes may ever rejoin its groups.
+// Salvage merges into a state store all data that survives on a cluster's stopped nodes. It is the last resort when the
+// majority is lost permanently, and none of those nodes may ever rejoin its groups.
 //
 // For each shard, state gets the newest of the other states, which have only committed entries. Then it gets the rest
 // of the log that would win an election among logs, including entries that may not be committed. A damaged state or

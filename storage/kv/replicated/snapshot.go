@@ -20,8 +20,8 @@ import (
 // A snapshot is only a record that the state is durable up to an entry. A node that needs a snapshot gets the leader's
 // current state. That state may be ahead of the record, and the node skips the entries in between.
 
-// Found makes the node id the only voter of all shards, with the content of state. log must be empty, and nobody may
-// write to state meanwhile. If Found is interrupted, it can be repeated with an empty log.
+// Found bootstraps a cluster: the node id becomes the only voter of all shards, with the content of state. log must be
+// empty, and nobody may write to state meanwhile. If Found is interrupted, it can be repeated with an empty log.
 //
 // The logs begin with a snapshot, so every new node gets a snapshot, which includes the rows that state had before
 // there was a log.
@@ -214,7 +214,7 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 	return json.Marshal(resp)
 }
 
-// received counts what a replica has got from other nodes.
+// received counts the data that a replica has received from other nodes.
 type received struct {
 	entryBytes, snapshotBytes, snapshots atomic.Uint64
 

@@ -51,7 +51,7 @@ type Config struct {
 	Election time.Duration // how long a leader may be silent before another is elected
 	Timeout  time.Duration // how long a read or a commit waits for a majority
 
-	// What the logs keep; see retention.go. A node that needs more gets a snapshot.
+	// Log retention limits; see retention.go. A node that needs more gets a snapshot.
 	Kept      uint64        // entries of each shard that are always kept
 	KeptBytes uint64        // bytes of each shard for an unreachable node, or the size of the shard if that is more
 	KeptTime  time.Duration // how long entries are kept for an unreachable node

@@ -63,7 +63,7 @@ func (h ShardHealth) Tolerates() int {
 	return sound - (voters/2 + 1)
 }
 
-// replicaReport is what a node says about its replica. The response to opSurvey has one for each shard, as JSON.
+// replicaReport is a node's report on its replica. The response to opSurvey has one for each shard, as JSON.
 type replicaReport struct {
 	State    ReplicaState `json:"state"` // as far as the node can tell by itself
 	Term     uint64       `json:"term"`

@@ -154,7 +154,7 @@ func (st *Store) Resign(ctx context.Context) {
 	all.Wait()
 }
 
-// ShardStatus is what a node knows about a shard.
+// ShardStatus is a node's view of a shard.
 type ShardStatus struct {
 	Leader   string // "" if none is known
 	Voters   []string

@@ -14,12 +14,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Delta brings a Copy to a commit.
+// Delta holds the changes that advance a Copy to a commit.
 type Delta struct {
 	Index   kv.Index
 	Token   uint64 // for the next call of the Router; never 0
 	Changes []Change
-	Stale   []uint64 // the sums of rows that the Copy must drop, unless Changes replaces them
+	Stale   []uint64 // the hashes of rows that the Copy must drop, unless Changes replaces them
 	Missed  bool     // broadcast rows may have changed that Changes lacks
 }
 
@@ -55,7 +55,7 @@ type Copy struct {
 
 	mu       sync.Mutex
 	rows     *sortedRows
-	unkept   table[uint64] // the sums of summaries and of transient rows
+	unkept   table[uint64] // the hashes of summaries and of transient rows
 	index    kv.Index
 	token    uint64
 	moved    chan struct{} // closed and replaced by each change
@@ -84,7 +84,7 @@ func (c *Copy) State() (_ kv.Index, token uint64, moved <-chan struct{}) {
 	return c.index, c.token, c.moved
 }
 
-// Break gives up the token, and returns the arguments for [Router.Resume]. Unless relist is empty, the Delta will have
+// Break discards the token, and returns the arguments for [Router.Resume]. Unless relist is empty, the Delta will have
 // all rows with that prefix whose values the Copy lacks, and must be passed to Relist.
 func (c *Copy) Break(relist string) (after kv.Index, sums []uint64) {
 	c.mu.Lock()
@@ -94,7 +94,7 @@ func (c *Copy) Break(relist string) (after kv.Index, sums []uint64) {
 	return c.index, sums
 }
 
-// eachSum calls f for all rows. Those that are to be listed again get a sum which no Router knows.
+// eachSum calls f for all rows. Those that are to be listed again get a hash which no Router knows.
 func (c *Copy) eachSum(relist string, f func(key []byte, sum uint64)) {
 	var buf []byte
 	for key, v := range c.rows.Ascend(btreemap.Min[string](), btreemap.Max[string]()) {

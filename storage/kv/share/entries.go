@@ -17,7 +17,7 @@ import (
 //	membersOf(topic) + key   the Kind and the sum of what the topic has of that row
 //	linksOf(topic) + topic   a link
 //
-// So the sums of a node's share are in one range of keys for each of its topics.
+// So the hashes of a node's share are in one range of keys for each of its topics.
 const rowEntry = "r"
 
 func membersOf(topic string) string { return topicEntry(topic, 'm') }
@@ -27,7 +27,7 @@ func topicEntry(topic string, kind byte) string {
 	return string(append(derived.AppendField(append(make([]byte, 0, 64), 't'), topic), kind))
 }
 
-// row is what a graph knows of a row. Its slices are never modified.
+// row is a graph's entry for a row. Its slices are never modified.
 type row struct {
 	sum      uint64 // see sumOf; 0 if the row does not exist, or was not read
 	summary  []byte
@@ -43,7 +43,7 @@ type membership struct {
 
 func (r row) empty() bool { return len(r.summary)+len(r.declared)+len(r.in) == 0 }
 
-// kindBy describes what a topic has of the row.
+// kindBy returns how a topic includes the row.
 func (r row) kindBy(m membership) Kind {
 	switch {
 	case m.held > 0:
@@ -54,7 +54,7 @@ func (r row) kindBy(m membership) Kind {
 	return Removed
 }
 
-// with returns the row with n more of an arrow that leads to the row.
+// with returns the row with the count of an incoming arrow increased by n.
 func (r row) with(a arrow, n int) row {
 	at, found := slices.BinarySearchFunc(r.in, a.from, func(m membership, topic string) int {
 		return strings.Compare(m.topic, topic)
@@ -199,7 +199,7 @@ func (g *graph) row(key string) row {
 	return r
 }
 
-// rowByNode returns what the key tells of a row, which therefore needs no rowEntry.
+// rowByNode returns the routing of a row that is determined by its key, and therefore needs no rowEntry.
 func rowByNode(rule *Rule, key string) row {
 	node, _, _ := strings.Cut(key[len(rule.Prefix):], "/")
 	return row{in: []membership{{topic: Node(node), held: 1}}}
@@ -209,7 +209,7 @@ func (g *graph) putRow(key string, r row) {
 	value := r.encode()
 	g.table.Set(rowEntry+key, value)
 	if value == nil {
-		r = row{} // nothing keeps the sum up to date any more
+		r = row{} // nothing keeps the hash up to date any more
 	}
 	g.rows.put(key, r, len(value))
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
-// graph holds what all rows have declared as of one commit, and what each node has yet to be told. The declarations are
-// in a table, which a large region has on the disk. Only the topics of the sessions and two caches are in memory.
+// graph holds the routing declarations of all rows as of one commit, and the changes not yet sent to each node. The
+// declarations are in a table, which a large region has on the disk. Only the topics of the sessions and two caches are
+// in memory.
 type graph struct {
 	rules    Rules
 	index    kv.Index
@@ -165,7 +166,7 @@ func (g *graph) count(declarer *row, arrows []arrow, n int) {
 	}
 }
 
-// updateTopics tells the topics and sessions for which a row has changed. written indicates that its value has.
+// updateTopics notifies the affected topics and sessions that a row has changed. written means that its value changed.
 func (g *graph) updateTopics(key string, before, after row, written bool) {
 	newSummary := !bytes.Equal(before.summary, after.summary)
 	for in := range eachOfEither(before.in, after.in) {

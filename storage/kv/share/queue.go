@@ -8,7 +8,7 @@ import (
 )
 
 // After a restart of a Router, all nodes have lost their sessions. If they learned that at once, thousands would send
-// the sums of all their rows, wait too long, and send them again. So only maxTurns nodes are told at a time. A turn
+// the hashes of all their rows, wait too long, and send them again. So only maxTurns nodes are told at a time. A turn
 // ends with the node's call of Resume, or after turnTimeout.
 const maxTurns, turnTimeout = 16, time.Second
 

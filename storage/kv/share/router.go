@@ -22,14 +22,14 @@ const (
 	// maxResumes is how many whole shares a Router reads at a time. When all nodes reconnect at once, the others wait,
 	// and leases and requests still get their turn.
 	maxResumes = 2
-	// maxPause is for Router.Busy, which is asked once for rowsPerStep rows.
+	// maxPause limits the pause for Router.Busy, which is called once per rowsPerStep rows.
 	maxPause, rowsPerStep = 10 * time.Second, 1024
 )
 
 // ErrNoSession means that a Router does not know a token. The caller must call Resume.
 var ErrNoSession = fmt.Errorf("%w: the session of the share has ended", kv.ErrCompacted)
 
-// Router makes the deltas for all nodes. It reads nothing until it is needed, and is safe for concurrent use.
+// Router computes the deltas for all nodes. It reads nothing until it is needed, and is safe for concurrent use.
 type Router struct {
 	// Busy, if it is set before Run, pauses the Router while it returns true, within ten seconds after Need.
 	Busy func() bool
@@ -106,7 +106,7 @@ func (r *Router) pause() {
 }
 
 // catchUp brings a graph whose watcher has fallen behind to the last commit, so that the sessions survive. If that is
-// not possible, catchUp gives the graph up and returns false.
+// not possible, catchUp discards the graph and returns false.
 func (r *Router) catchUp(ctx context.Context) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -207,7 +207,7 @@ func (r *Router) replay(ctx context.Context, after, upTo kv.Index, f func(kv.Eve
 	return nil
 }
 
-// session returns nil unless token is that of the node's last Delta. The caller holds r.mu.
+// session returns the node's session, or nil if token does not match its last Delta. The caller holds r.mu.
 func (r *Router) session(node string, token uint64) *session {
 	if s := r.graph.sessions[node]; s != nil && s.token == token && token != 0 {
 		return s
@@ -309,8 +309,8 @@ func (r *Router) issue(s *session, changes []Change) (Delta, error) {
 	return Delta{Index: r.graph.index, Token: s.token, Changes: changes}, nil
 }
 
-// Resume begins a new session. It returns what a Copy lacks that has the given sums as of the commit after, which the
-// replica must have. Resume reads only those rows from the replica.
+// Resume begins a new session. It returns the rows missing from a Copy that has the given hashes as of the commit
+// after, which the replica must have. Resume reads only those rows from the replica.
 func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums []uint64) (Delta, error) {
 	defer r.turns.end(node)
 	if err := r.Load(ctx); err != nil {
@@ -336,7 +336,7 @@ func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums [
 		return s
 	})
 	d.Missed = missed
-	d.Changes = slices.DeleteFunc(d.Changes, func(c Change) bool { // the graph lacks the sums of some rows
+	d.Changes = slices.DeleteFunc(d.Changes, func(c Change) bool { // the graph lacks the hashes of some rows
 		sum := sumOf([]byte(c.Key), c.Value)
 		known := stale[sum]
 		delete(stale, sum)

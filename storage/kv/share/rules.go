@@ -1,4 +1,4 @@
-// Package share gives each node without a replica only those control shard rows that concern the node.
+// Package share replicates to each compute-only node only the control shard rows that concern that node: its share.
 //
 // A [Rule] lets a row put itself or other rows into topics, and link topics. The share of a node is the rows of all
 // topics that can be reached from [Everybody] and from the topic of the node. A [Router] on a node with a replica knows
@@ -32,7 +32,7 @@ const Everybody = "*"
 // Node returns the topic that only one node gets. The empty id gives the empty topic, which Routes ignores.
 func Node(id string) string { return Topic("node", id) }
 
-// Topic returns the name of the topic for a thing of a kind, or "" if id is empty.
+// Topic returns the name of the topic for a resource of the given kind, or "" if id is empty.
 func Topic(kind, id string) string {
 	if id == "" {
 		return ""
@@ -133,7 +133,7 @@ func find[K string | []byte](all Rules, key K) *Rule {
 	return nil
 }
 
-// Routes collects what one row declares. The declarations hold until the row changes.
+// Routes collects one row's routing declarations. The declarations hold until the row changes.
 type Routes struct {
 	// Summary is what a node gets instead of the value if the row is in its share only by AddSummary. If Summary is
 	// empty, such a node does not get the row. The Router keeps the slice.
@@ -161,7 +161,7 @@ func (r *Routes) add(key []byte, topics []string, kind Kind) {
 	}
 }
 
-// Link gives further topics to the nodes that get the topic from.
+// Link subscribes every node that receives the topic from to further topics.
 func (r *Routes) Link(from string, topics ...string) { r.link(from, topics, linked) }
 
 // Cut suspends the links from one topic to others, whichever rows declare those links.

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// session is what a Router knows of one node.
+// session is a Router's state for one node.
 type session struct {
 	node     string
 	token    uint64 // token of the last Delta; while it is 0, the session collects no changes
@@ -75,7 +75,7 @@ func (g *graph) end(node string) {
 	}
 }
 
-// relink gives a session the topics that it reaches now.
+// relink recomputes the topics that a session can reach.
 func (g *graph) relink(s *session) {
 	if !s.relinked {
 		return
@@ -137,7 +137,7 @@ func (s *session) kindOf(r row) Kind {
 	return kind
 }
 
-// markMissing marks the rows of a session's share whose sums are not among the keys of stale. For the sums that it
+// markMissing marks the rows of a session's share whose hashes are not among the keys of stale. For the hashes that it
 // finds, it sets stale to false.
 func (g *graph) markMissing(s *session, stale map[uint64]bool) {
 	seed, whole := maphash.MakeSeed(), make(map[uint64]bool, len(stale)) // keyed by the hash of the key
@@ -158,8 +158,8 @@ func (g *graph) markMissing(s *session, stale map[uint64]bool) {
 	maps.DeleteFunc(s.changed, func(key string, _ bool) bool { return whole[maphash.String(seed, key)] })
 }
 
-// changes returns what a session has yet to be told. Unless complete is true, some changes of the kinds Held and Passed
-// lack their values, and have the revision 0.
+// changes returns the changes not yet sent to a session. Unless complete is true, some changes of the kinds Held and
+// Passed lack their values, and have the revision 0.
 func (g *graph) changes(s *session) (all []Change, complete bool) {
 	g.relink(s)
 	all, complete = make([]Change, 0, len(s.changed)), true

@@ -5,10 +5,10 @@ import (
 	"iter"
 )
 
-// A Copy knows thousands of rows of which it keeps only a sum. The containers in this file have no pointer for each
-// item, so they are small, and the garbage collector need not visit them.
+// A Copy tracks thousands of rows for which it stores only a hash. The containers in this file avoid per-item pointers,
+// so they are compact and the garbage collector need not scan them.
 
-// ref is the place of an item in a slab. The zero value refers to nothing.
+// ref is the index of an item in a slab. The zero value refers to nothing.
 type ref uint32
 
 const chunkLen = 128
@@ -97,7 +97,7 @@ type table[V any] struct {
 
 type entry[V any] struct {
 	value        V
-	prefix, next ref // next has the same hash
+	prefix, next ref // next is the next entry with the same hash
 	length       uint8
 	suffix       [suffixLen]byte
 }
