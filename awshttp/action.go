@@ -16,16 +16,16 @@ import (
 // If each handler authorized its own request, one could forget to. Middleware that authorizes from the raw parameters
 // does not know the defaults that a handler applies, so policies would see a different request from the one that runs.
 //
-// # An example
+// # Example
 //
 // CreateLoadBalancer without security groups gives the load balancer the default group of its VPC. The action is
 //
 //	"CreateLoadBalancer": elbserver.Do(findNewBalancer, createLoadBalancer),
 //
-// findNewBalancer applies that default, and requires the permission for the new balancer with the group as a condition
-// key. A Deny for the default group therefore matches. createLoadBalancer runs only if IAM has allowed all that was
-// required, and gets the same group. Both functions run in one transaction: if the VPC changes meanwhile, both run
-// again.
+// findNewBalancer applies that default, and requires the permission for the new load balancer with the group as a
+// condition key. A Deny for the default group therefore matches. createLoadBalancer runs only if IAM has allowed all
+// that was required, and gets the same group. Both functions run in one transaction: if the VPC changes meanwhile, both
+// run again.
 type Action[C Call] func(context.Context, C) (any, error)
 
 // Call is an authenticated request. It embeds [Needs].
@@ -64,19 +64,19 @@ func (n *Needs) RequireOr(q iam.Request, denied func(cause error) error) {
 	n.required = append(n.required, need{q, denied})
 }
 
-// RequireNothing says that no policy decides the call.
+// RequireNothing indicates that no policy decides the call.
 func (n *Needs) RequireNothing() { n.none = true }
 
 var errNothingRequired = errors.New("awshttp: the action has required no permission")
 
-// NewAction makes an Action of two functions. In must be a pointer to a structure.
+// NewAction builds an Action from two functions. In must be a pointer to a structure.
 //
 // find applies the defaults, looks up the resources, and requires the permissions (see [Needs]). It changes nothing.
 // Its error is returned only if the permissions required so far are granted, so that an unauthorized caller cannot
 // learn which resources exist. If find succeeds without requiring a permission or calling [Needs.RequireNothing], the
 // action fails, so a forgotten check cannot leave it open to everyone.
 //
-// perform gets what find has found.
+// perform receives the result of find.
 //
 // NewAction is not inlined, because a copy for each action would slow the build down.
 //
@@ -102,7 +102,7 @@ func NewAction[C Call, In, Found, Out any](
 	}
 }
 
-// authorize returns the first denial of what a call needs, or else findErr.
+// authorize returns the first denial among a call's required permissions, or else findErr.
 func authorize(ctx context.Context, call Call, findErr error) error {
 	needs := call.needs()
 	for _, n := range needs.required {

@@ -37,7 +37,7 @@ type Router struct {
 	bySigningName, byPath, byTarget, byVersion, byLink map[string]Service
 
 	versioned map[Service]bool     // shares its signing name with a service of another version
-	tagging   map[string][]Service // by the service in ARNs
+	tagging   map[string][]Service // keyed by the service in ARNs
 }
 
 // NewRouter returns a router that knows only S3. catchUp must return once this node knows every change that was made
@@ -157,7 +157,7 @@ func (r *Router) routeGuest(fctx *fasthttp.RequestCtx, s Service) (refusal strin
 	return refusal
 }
 
-// pass gives a request to its service, unless it comes from a guest that has no way to that service.
+// pass dispatches a request to its service, unless it comes from a guest that has no route to that service.
 func (r *Router) pass(fctx *fasthttp.RequestCtx, s Service, body []byte, incomplete bool) {
 	if refusal := r.routeGuest(fctx, s); refusal != "" {
 		s.Forbid(fctx, refusal)
@@ -166,8 +166,7 @@ func (r *Router) pass(fctx *fasthttp.RequestCtx, s Service, body []byte, incompl
 	s.Handle(fctx, body, incomplete)
 }
 
-// serve reads the body of a request and passes the request to s, or to the service that the form names if byForm is
-// set.
+// serve reads a request body and passes the request to s, or to the service that the form names if byForm is set.
 func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 	if r.keys.CheckKey(context.Background(), fctx, time.Now()) != nil {
 		httpd.WillClose(fctx)
@@ -194,7 +193,7 @@ func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 	r.pass(fctx, s, body, incomplete)
 }
 
-// find returns the service of a request, or nil for S3. byForm says that the version in the body may name another
+// find returns the service of a request, or nil for S3. byForm indicates that the version in the body may name another
 // service.
 func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 	name := scope(fctx)

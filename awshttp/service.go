@@ -8,10 +8,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// Config holds what the front end of every service needs.
+// Config holds the dependencies common to all service front ends.
 type Config struct {
 	IAM          *iam.Service
-	Region       string       // of this server
+	Region       string       // region of this server
 	StrictRegion bool         // refuse signatures for other regions
 	DisableV2    bool         // refuse Version 2 signatures
 	RemoteAdmin  bool         // the root of the server may act as the operator
@@ -31,13 +31,13 @@ func (c Config) WithDefaults() Config {
 	return c
 }
 
-// Route says which requests are for a service. A [Router] compares the fields in this order.
+// Route describes which requests are for a service. A [Router] compares the fields in this order.
 type Route struct {
 	SigningName string   // the service in the credential scope of a SigV4 signature: "kms"
 	Paths       []string // paths that belong to the service, with everything below them: "/services/compute"
 	// UnsignedPaths are like Paths, except on the host name of a bucket, where they are keys of objects.
 	UnsignedPaths []string
-	Target        string // JSON protocol: what the header X-Amz-Target has before the action: "TrentService"
+	Target        string // JSON protocol: the X-Amz-Target prefix, such as "TrentService"
 	Version       string // Query protocol: the value of the parameter Version: "2010-05-08"
 
 	// Links are actions of the Query protocol that may come in a URL without a version.
@@ -53,8 +53,8 @@ const Any = "*"
 // Service is the front end of an AWS service other than S3. Packages queryserver and awsjson implement Service.
 type Service interface {
 	Route() Route
-	// Handle writes the response to a request whose body has been read. incomplete says that the body is not whole,
-	// because the body was too large or could not be read.
+	// Handle writes the response to a request whose body has been read. incomplete indicates that the body is not
+	// whole, because the body was too large or could not be read.
 	Handle(fctx *fasthttp.RequestCtx, body []byte, incomplete bool)
 	// Throttle writes the service's throttling error, for a request that the server has no memory to read now.
 	Throttle(fctx *fasthttp.RequestCtx)
@@ -70,9 +70,9 @@ type S3 interface {
 	Handle(fctx *fasthttp.RequestCtx)
 	// Expect returns the status for the headers of a request that waits for "100 Continue".
 	Expect(fctx *fasthttp.RequestCtx) int
-	// Website reports whether a host name is that of a bucket's website.
+	// Website reports whether a host name belongs to a bucket's website.
 	Website(host string) bool
-	// NamesBucket reports whether a host name is that of a bucket or of its website.
+	// NamesBucket reports whether a host name belongs to a bucket or to its website.
 	NamesBucket(host string) bool
 	// Unavailable writes S3's error with the status 503.
 	Unavailable(fctx *fasthttp.RequestCtx, message string)

@@ -98,8 +98,8 @@ func (s *Server) mayAlso(ctx context.Context, c *Call, action, resourceType, id 
 	return s.encodeDenial(c, s.cfg.Policy.Authorize(ctx, s.caller(c), action, resources...))
 }
 
-// found reports whether a resource was read. If the store has failed, the call is refused: a Deny might not match, and
-// the action might then read the resource after all.
+// found reports whether a resource was read. If the metadata store has failed, the call is refused: a Deny might not
+// match, and the action might then read the resource after all.
 func (c *Call) found(err error) bool {
 	if _, refusal := errors.AsType[*queryerr.Error](err); !refusal {
 		c.unread = cmp.Or(c.unread, ec2policy.StoreFailure(err))
@@ -158,7 +158,8 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2
 	for _, kind := range p.made { // AWS checks the resources that the action creates first
 		out = append(out, ec2policy.Resource{Type: kind, ID: ec2policy.Any})
 	}
-	if remote, err := s.copiesFromPeer(ctx, c); remote || err != nil { // that region decides about the source
+	// the paired region authorizes access to the source
+	if remote, err := s.copiesFromPeer(ctx, c); remote || err != nil {
 		return out, err
 	}
 	for _, n := range p.named {

@@ -100,7 +100,7 @@ func (s *Server) fleet(ctx context.Context, c *Call, id string) (out model.Fleet
 	return out, alive, nil
 }
 
-// describeFleets lists fleets. As at AWS, instant fleets are shown only if the request names them.
+// describeFleets lists fleets. As in AWS, instant fleets are shown only if the request names them.
 func (s *Server) describeFleets(
 	ctx context.Context, c *Call, in *model.DescribeFleetsRequest,
 ) (*model.DescribeFleetsResult, error) {
@@ -116,8 +116,8 @@ func (s *Server) describeFleets(
 	return &model.DescribeFleetsResult{Fleets: page, NextToken: next}, err
 }
 
-// deleteFleets ends fleets. To terminate their instances, the caller also needs permission for that. The codes are
-// those of the EC2 User Guide, "Troubleshoot when a fleet fails to delete".
+// deleteFleets deletes fleets. To terminate their instances, the caller also needs permission for that. The codes are
+// from the EC2 User Guide, "Troubleshoot when a fleet fails to delete".
 func (s *Server) deleteFleets(
 	ctx context.Context, c *Call, in *model.DeleteFleetsRequest,
 ) (*model.DeleteFleetsResult, error) {

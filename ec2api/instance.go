@@ -306,7 +306,7 @@ func (s *Server) describeInstances(
 	return out, nil
 }
 
-// reservations has the content of [model.DescribeInstancesResult], but converts each instance only when it writes it.
+// reservations holds the content of [model.DescribeInstancesResult], but converts each instance only when it writes it.
 // So only one instance at a time is in memory in the form of responses, which is much larger than the record.
 type reservations struct {
 	list      [][]*instanceView
@@ -315,7 +315,7 @@ type reservations struct {
 	cache     *responseCache
 }
 
-// EncodeXML writes the members of the result.
+// EncodeXML writes the fields of the result.
 func (r *reservations) EncodeXML(w *queryxml.Writer) {
 	if len(r.list) == 0 {
 		w.Empty("reservationSet")

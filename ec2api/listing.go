@@ -22,11 +22,11 @@ type listing[T any] struct {
 	items   []T                // all items that the account can see; nil if there is a source
 	source  *source[T]         // for kinds with thousands of items
 	id      func(*T) string    // returns the ID of an item; pages are sorted by it
-	kind    ids.Kind           // of the IDs; empty if the items have names instead
+	kind    ids.Kind           // kind of the IDs; empty if the items have names instead
 	asked   []string           // IDs in the request
 	absent  func(string) error // error for a name that does not exist; nil means ids.NotFound
 	filters filter.Set[T]
-	// reports items that exist but are omitted; nil means none. A request for their IDs is no error.
+	// reports items that exist but are omitted; nil means none. A request for their IDs is not an error.
 	hidden func(*T) bool
 
 	// exclusive is the name of the parameter with the IDs in error messages, if EC2 does not allow it together with
@@ -173,7 +173,7 @@ func (l pager[P]) stream(c *Call) (page []P, next *string, err error) {
 	return page, next, cmp.Or(err, match.Err())
 }
 
-// maxSelective is for how many filters of a request source.selective is asked.
+// maxSelective limits how many of a request's filters are passed to source.selective.
 const maxSelective = 4
 
 // indexedIDs returns the sorted IDs of items that can match the filters, from the index that returns the fewest. It

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// maxInsightsPage is the size of a page of paths or analyses, also without MaxResults.
+	// maxInsightsPage is the size of a page of paths or analyses, even without MaxResults.
 	maxInsightsPage = 100
 	// maxFilterARNs limits FilterInArns and FilterOutArns.
 	maxFilterARNs = 20
@@ -86,7 +86,7 @@ func (x *insightsCodec) decodeFilter(param string, in model.PathRequestFilter) r
 	}
 }
 
-// createNetworkInsightsPath stores what Reachability Analyzer is to look for.
+// createNetworkInsightsPath stores a path for Reachability Analyzer to analyze.
 func (s *Server) createNetworkInsightsPath(
 	ctx context.Context, c *Call, in *model.CreateNetworkInsightsPathRequest,
 ) (_ *model.CreateNetworkInsightsPathResult, err error) {

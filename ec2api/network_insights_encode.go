@@ -80,7 +80,7 @@ func (x *insightsCodec) component(id string) *model.AnalysisComponent {
 	return &model.AnalysisComponent{Id: &id, Arn: new(x.arn(id))}
 }
 
-// idOfKind returns an ID if it is of one of some kinds, and otherwise an empty string.
+// idOfKind returns an ID if it is of one of the given kinds, and otherwise an empty string.
 func idOfKind(id string, kinds ...ids.Kind) string {
 	if kind, _ := ids.KindOf(id); slices.Contains(kinds, kind) {
 		return id
@@ -88,7 +88,7 @@ func idOfKind(id string, kinds ...ids.Kind) string {
 	return ""
 }
 
-// encodePath adds the instances to the hops of a path. As at AWS, the two ends and the gateways have headers.
+// encodePath adds the instances to the hops of a path. As in AWS, the two ends and the gateways have headers.
 func (x *insightsCodec) encodePath(p *reachability.Path) (all []model.PathComponent) {
 	for k, hop := range p.Hops {
 		c := model.PathComponent{Component: x.component(hop.ID), Vpc: x.component(hop.VPC),

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// prepare configures the host's own namespace, unless that is done already. ipv6 says that guests have IPv6.
+// prepare configures the host's own namespace, unless that is done already. ipv6 indicates that guests have IPv6.
 func (h *Host) prepare(ipv6 bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -36,7 +36,7 @@ func (h *Host) prepare(ipv6 bool) error {
 	return nil
 }
 
-// ensureOutside puts the host's table in force, and then lets the interfaces forward by which packets for guests
+// ensureOutside puts the host's table in effect, and then lets the interfaces forward by which packets for guests
 // arrive. The caller holds h.mu.
 func (h *Host) ensureOutside() error {
 	topology, err := h.followTopology()
@@ -95,7 +95,7 @@ func (h *Host) ensureOutside() error {
 	return beginCensus(&h.census, nil, "account")
 }
 
-// followBarrier returns the present barrier, and keeps it for the networks. The caller holds h.mu.
+// followBarrier returns the current barrier, and keeps it for the networks. The caller holds h.mu.
 func (h *Host) followBarrier(t *link.Topology) *Barrier {
 	if h.cfg.Barrier == nil {
 		return nil

@@ -35,7 +35,7 @@ func deleteObjects(r *request) (*response, error) {
 		return nil, err
 	}
 	if slices.ContainsFunc(in.Objects, func(o s3xml.DeleteObject) bool { return o.VersionID != "" }) {
-		// as at Amazon, the whole request fails, also for the keys without a version
+		// as in Amazon S3, the whole request fails, also for the keys without a version
 		if err := r.srv.objects.Configs.CheckMFADelete(r.ctx, r.who, r.bucket); err != nil {
 			return nil, err
 		}
@@ -73,7 +73,7 @@ func refusalOfAll(outcomes []deletion, ownAccount bool) (refusal error) {
 }
 
 // deleteWorkers is how many keys of one request are deleted concurrently. Concurrent commits share the syncs of the
-// store, so 1,000 deletes wait for some tens of syncs instead of 1,000. While accounts compete, only
+// metadata store, so 1,000 deletes wait for some tens of syncs instead of 1,000. While accounts compete, only
 // competingDeleteWorkers keep running.
 const deleteWorkers, competingDeleteWorkers = 32, 4
 

@@ -21,12 +21,12 @@ type response struct {
 	status int // 0 is 200
 	fields []field
 	xml    []byte // complete XML body
-	text   []byte // any other small body; its Content-Type is in fields
+	text   []byte // any other small request body; its Content-Type is in fields
 
 	listing *listBuffer // the memory of xml, if it is reused
 
 	body   object.Body // streamed; respond makes sure that it is closed
-	length int64       // of body; for HEAD the value of Content-Length
+	length int64       // length of body; for HEAD the value of Content-Length
 
 	slow     io.ReadCloser // body that is still being generated; sent with chunked encoding
 	slowType string        // Content-Type of slow; "" is XML
@@ -181,7 +181,7 @@ func mustClose(e *s3err.Error) bool {
 	return false
 }
 
-// explain converts an error to that of S3, and adds details from the request.
+// explain converts an error to an S3 error, and adds details from the request.
 func (r *request) explain(err error) *s3err.Error {
 	if e := markerFailure(err); e != nil {
 		if e.Code == s3err.NoSuchKey {
@@ -233,7 +233,7 @@ func (r *request) resourceType() string {
 type tracked struct {
 	r    *request
 	body object.Body
-	size int64 // of body
+	size int64 // size of body
 	to   clientWriter
 	slow io.ReadCloser
 	err  error

@@ -60,7 +60,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	return queryserver.New(env.Config, queryserver.Service{
 		Name: "AutoScaling", Version: "2011-01-01", Actions: model.Actions(), BadRequest: true,
 		Namespace: "http://autoscaling.amazonaws.com/doc/2011-01-01/",
-		Paths:     []string{"/services/AutoScaling"}, // of Eucalyptus
+		Paths:     []string{"/services/AutoScaling"}, // for compatibility with Eucalyptus
 		Tagging:   awshttp.Tagging{Service: "autoscaling", Action: tagAction},
 		Run: func(ctx context.Context, r *queryserver.Request) (queryserver.Result, error) {
 			if run, ok := table()[r.Action]; ok {

@@ -26,7 +26,7 @@ var tagRules = tags.Rules{
 	TooMany: tags.Refusal{Reason: "ValidationError", Message: "A stack may have at most 50 tags."},
 }
 
-// document returns the text of the member NAMEBody, or that of the object at NAMEURL, which is read as the caller.
+// document returns the text of the parameter NAMEBody, or of the object at NAMEURL, which is read as the caller.
 func (c *call) document(ctx context.Context, name string) (string, error) {
 	body, location := c.Input().Get(name+"Body"), c.Input().Get(name+"URL")
 	if location == "" {
@@ -54,9 +54,8 @@ func (c *call) stackPolicy(ctx context.Context, name string) (string, error) {
 	return text, stack.CheckPolicy(text)
 }
 
-// deployment has the structured members that CreateStack, UpdateStack and CreateChangeSet share. A list that is left
-// out
-// keeps what the stack has.
+// deployment holds the structured parameters that CreateStack, UpdateStack and CreateChangeSet share. A list that is
+// omitted keeps the stack's current value.
 type deployment struct {
 	parameters []model.Parameter
 	tags       []model.Tag
@@ -232,7 +231,7 @@ func deleteStack(ctx context.Context, c *call, in *model.DeleteStackInput) (*non
 	return nil, c.stacks.Delete(ctx, c.stack, op)
 }
 
-// rollBack begins a rollback from one of some statuses, and returns the id of the operation.
+// rollBack begins a rollback from one of the given statuses, and returns the id of the operation.
 func (c *call) rollBack(ctx context.Context, from ...string) (string, error) {
 	if c.stack.Parent != "" && c.stack.Operation.Held {
 		return "", template.Invalid("%s cannot be invoked on child stacks. Use the root stack.", c.Action)

@@ -53,7 +53,7 @@ func allData(in *model.PutMetricDataInput) ([]model.MetricDatum, error) {
 	return all, nil
 }
 
-// decodeSamples returns the samples of a datum. at precedes the names of its members in messages.
+// decodeSamples returns the samples of a datum. at is the field name prefix for error messages.
 func decodeSamples(at string, d *model.MetricDatum) (all metric.Distribution, _ error) {
 	exclusive := func(a, b string) error {
 		return invalid(metric.InvalidCombination,
@@ -93,8 +93,7 @@ func decodeSamples(at string, d *model.MetricDatum) (all metric.Distribution, _ 
 	return all, nil
 }
 
-// rangeOf returns a range in seconds since 1970. As at AWS, its start is rounded down to the minute, or to a shorter
-// period.
+// rangeOf returns a range in Unix seconds. As in AWS, its start is rounded down to the minute, or to a shorter period.
 func rangeOf(code errs.Reason, from, to *awsjson.Time, period int) (start, end int64, _ error) {
 	if !from.Before(to.Time) {
 		return 0, 0, invalid(code, "The parameter StartTime must be less than the parameter EndTime.")

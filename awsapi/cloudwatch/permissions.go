@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/dashboard"
 )
 
-// onTables makes an action that runs in a transaction. So policies see the tags that resources have at the commit.
+// onTables builds an action that runs in a transaction. So policies see the tags that resources have at the commit.
 func onTables[In, Found, Out any](
 	s *service, find func(context.Context, *request, In) (Found, error),
 	perform func(context.Context, Found, In) (Out, error),
@@ -24,7 +24,7 @@ func onTables[In, Found, Out any](
 	return awsjson.InTransaction(s.alarms.Tables(), awsjson.Do(find, perform))
 }
 
-// call is a request with those of its alarms or dashboards that exist, sorted by name.
+// call is a request with the existing alarms or dashboards that it names, sorted by name.
 type call struct {
 	*request
 	alarms     []*alarm.Alarm
@@ -132,7 +132,7 @@ func (s *service) findState(_ context.Context, r *request, in *model.SetAlarmSta
 	return c, err
 }
 
-// findByARN is like find for one alarm or dashboard. As at AWS, only a change needs an alarm that exists.
+// findByARN is like find for one alarm or dashboard. As in AWS, only a change needs an alarm that exists.
 func (s *service) findByARN(r *request, arn string, keys tags.Conditions) (c call, err error) {
 	var found bool
 	if name, ok := strings.CutPrefix(arn, dashboard.ARN(r.Who.AccountID, "")); ok {

@@ -33,7 +33,7 @@ type (
 // The codes of errors that only the front end reports.
 const (
 	missingParameter errs.Reason = "MissingParameter"
-	noSuchResource   errs.Reason = "ResourceNotFoundException" // of the actions for tags
+	noSuchResource   errs.Reason = "ResourceNotFoundException" // error code of the actions for tags
 )
 
 // Service returns CloudWatch metrics, alarms and dashboards.
@@ -48,7 +48,8 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	return awsjson.New(env.Config, awsjson.API{
 		Model: m, Invalid: string(metric.ValidationError),
 		Compatible: &awsjson.Compatible{
-			Name: "cloudwatch", Version: "2010-08-01", Paths: []string{"/services/CloudWatch"}, // of Eucalyptus
+			// for compatibility with Eucalyptus
+			Name: "cloudwatch", Version: "2010-08-01", Paths: []string{"/services/CloudWatch"},
 			Shapes: map[errs.Reason]string{
 				metric.InvalidValue:       "InvalidParameterValueException",
 				metric.InvalidCombination: "InvalidParameterCombinationException",
@@ -90,7 +91,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 // readTimeout is how long a call may read metrics.
 const readTimeout = 30 * time.Second
 
-// reading makes an action that reads metrics, for which policies have no resource. Calls are queued fairly between
+// reading builds an action that reads metrics, without resource-level permissions. Calls are queued fairly between
 // accounts, because a small request can take a CPU core and tens of megabytes.
 func reading[In, Out any](
 	readers *controller.Turns, read func(ctx context.Context, account string, in *In) (*Out, error),

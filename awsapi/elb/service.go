@@ -57,7 +57,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	}
 	return elbserver.New(env.Config, env.LoadBalancers, elbserver.API{
 		Version: "2012-06-01", Names: model.Actions(), Actions: actions, TagAction: tagAction,
-		Paths: []string{"/services/LoadBalancing"}, // of Eucalyptus
+		Paths: []string{"/services/LoadBalancing"}, // for compatibility with Eucalyptus
 	})
 }
 

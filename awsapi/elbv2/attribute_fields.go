@@ -46,7 +46,7 @@ func text(p *string, byDefault string) field {
 	}
 }
 
-// number is a field in which 0 stands for the default.
+// number is a field in which 0 means the default.
 func number(p *int, byDefault int) field {
 	return field{
 		get: func() string { return strconv.Itoa(cmp.Or(*p, byDefault)) },
@@ -54,7 +54,7 @@ func number(p *int, byDefault int) field {
 	}
 }
 
-// orOff gives one value of a number the name "off".
+// orOff represents one value of a numeric field as "off".
 func (f field) orOff(off int) field {
 	rename := func(value, from, to string) string {
 		if value == from {

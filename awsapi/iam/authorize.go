@@ -12,9 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// resource says on what policies must allow an action. It is "*" or a type of resource, as in ARNs; with a slash at its
-// end it means a list of them. "source" is the entity in the parameter PolicySourceArn or Arn, "key" the user of an
-// access key, "linked" a new service-linked role, and "task" the role of a deletion task.
+// resource is the resource that an action is authorized against. It is "*" or a type of resource, as in ARNs; with a
+// slash at its end it means a list of them. "source" is the entity in the parameter PolicySourceArn or Arn, "key" the
+// user of an access key, "linked" a new service-linked role, and "task" the role of a deletion task.
 type resource string
 
 var entityARN = regexp.MustCompile(`^arn:aws:iam::(?:\d{12}|aws):([a-z-]+)/[\x21-\x7E]+$`)
@@ -92,7 +92,7 @@ func (c *call) creates() bool {
 }
 
 // resolve sets the entity of a call and the ARN that policies see. The ARN has the stored path and spelling of the
-// entity, whatever the request has. The error says that there is no such entity.
+// entity, whatever the request has. The error indicates that there is no such entity.
 func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	k := on.kind()
 	name := c.Input().Get(k.Title() + "Name")
@@ -126,7 +126,7 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	case k == iam.KindProvider:
 		name = iam.ProviderName(c.Input().Get("Url"))
 	case k == iam.KindMFADevice && name == "":
-		if arn = c.Input().Get("SerialNumber"); kindOfARN(arn) != k { // that of a hardware device
+		if arn = c.Input().Get("SerialNumber"); kindOfARN(arn) != k { // the serial number of a hardware device
 			c.ask.Resource = k.ARN(c.Account(), "/", arn)
 			return k.NotFound(arn)
 		}

@@ -1,4 +1,4 @@
-// Package iam implements the actions of IAM. An action is a typed function in the file of its resource and a row in
+// Package iam implements the IAM actions. An action is a typed function in the file of its resource and a row in
 // actions.go. The function is called only if the parameters conform to the API model and the caller's policies allow
 // the action. Requests see and change only the account of their caller; core/identity/iam carries them out.
 package iam
@@ -42,7 +42,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 			return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not supported by this server.", r.Action)
 		}
 		if r.Who.Temporary() && r.Who.RoleName == "" && !r.Who.SignedIn() && !r.Who.MFAPresent() {
-			// As at AWS, the sessions that STS gives to users cannot use IAM without MFA.
+			// As in AWS, the sessions that STS gives to users cannot use IAM without MFA.
 			return nil, errs.New(errs.Denied, "InvalidClientTokenId",
 				"The security token included in the request is invalid")
 		}
@@ -63,7 +63,7 @@ type call struct {
 	iam    *iam.Service
 	on     iam.Holder  // the entity that the action is about
 	entity iam.Entity  // the same, as it was when the request was authorized
-	ask    iam.Request // what was authorized
+	ask    iam.Request // the request that was authorized
 	unread error       // see note
 
 	region      string
@@ -86,8 +86,8 @@ func handle[In query.Decodable, Out queryserver.Result](
 		})
 }
 
-// note is for the error of a lookup whose entity may be absent. If the metadata store could not be read, the call fails
-// whatever its handler returns.
+// note records the error of a lookup whose entity may be absent. If the metadata store could not be read, the call
+// fails whatever its handler returns.
 func (c *call) note(err error) {
 	if errors.Is(err, iam.ErrUnreadable) {
 		c.unread = err

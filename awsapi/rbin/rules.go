@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// kinds has the kinds of ids by the type of their resources.
+// kinds holds the kinds of ids by the type of their resources.
 var kinds = map[string]ids.Kind{"EBS_SNAPSHOT": ids.Snapshot, "EC2_IMAGE": ids.Image, "EBS_VOLUME": ids.Volume}
 
 func typeOf(rule *records.Rule) string {
@@ -52,7 +52,7 @@ func selectResources(rule *records.Rule, include, exclude []model.ResourceTag) {
 	}
 }
 
-// encodeRule returns the response of GetRule, which has all members of the responses of the actions that change a rule.
+// encodeRule returns the response of GetRule, which has all fields of the responses of the actions that change a rule.
 func (s *service) encodeRule(r *awsjson.Request, rule *records.Rule) *model.GetRuleResponse {
 	now := s.recycleBin.Time()
 	out := &model.GetRuleResponse{

@@ -11,14 +11,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/queue"
 )
 
-// taskHandle is the content of the member TaskHandle, which is JSON in base64, as at AWS.
+// taskHandle is the content of the field TaskHandle, which is JSON in base64, as in AWS.
 type taskHandle struct {
 	ID     string `json:"taskId"`
 	Source string `json:"sourceArn"`
 }
 
 func (c call) handleOf(id string) *string {
-	text, _ := json.Marshal(taskHandle{id, c.queues.ARN(c.ref)}) // strings cannot fail
+	text, _ := json.Marshal(taskHandle{id, c.queues.ARN(c.ref)}) // encoding strings cannot fail
 	return new(base64.StdEncoding.EncodeToString(text))
 }
 

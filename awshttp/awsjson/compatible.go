@@ -22,15 +22,15 @@ type Compatible struct {
 	Name    string   // in policies, and in the IDs of shapes: "cloudwatch"
 	Version string   // "2010-08-01"
 	Paths   []string // see awshttp.Route
-	// Shapes has the names of the exceptions that differ from their codes.
+	// Shapes holds the names of the exceptions that differ from their codes.
 	Shapes map[errs.Reason]string
-	// Codes has the codes of the errors whose reason is the name of the exception instead.
+	// Codes holds the codes of the errors whose reason is the name of the exception instead.
 	Codes map[errs.Reason]string
 
 	// The rest is for the Query protocol of SQS.
-	Namespace  string // of responses, if it does not follow from the signing name
+	Namespace  string // XML namespace of responses, if it does not follow from the signing name
 	Flat       Flattening
-	PathMember string // the member whose default is the path of the request
+	PathMember string // the field whose default is the path of the request
 }
 
 type protocol uint8
@@ -82,7 +82,7 @@ func (r *Request) inflate() error {
 	return nil
 }
 
-// toQuery gives x the code and the status that it has in the protocols of XML, and returns whose fault it is.
+// toQuery sets x's code and status for the XML protocols, and returns whether the sender or the receiver is at fault.
 func (x *exception) toQuery() (fault string) {
 	switch x.code {
 	case string(AccessDenied), string(iam.AccessDenied):
@@ -121,7 +121,7 @@ func (s *Server) writeCompatible(fctx *fasthttp.RequestCtx, id string, x *except
 		marshal = cbor.Marshal
 	}
 	fctx.Response.Header.Set("x-amzn-query-error", x.code+";"+fault)
-	body, _ := marshal(map[string]string{ // strings cannot fail
+	body, _ := marshal(map[string]string{ // encoding strings cannot fail
 		"__type":  "com.amazonaws." + s.api.Compatible.Name + "#" + shape,
 		"message": strings.ToValidUTF8(x.message, "?"),
 	})
@@ -145,7 +145,7 @@ func (r *Request) encode(out any) ([]byte, error) {
 	return json.Marshal(out)
 }
 
-// decode sets the structure that in points to. invalid is the exception for a member that the structure lacks.
+// decode sets the structure that in points to. invalid is the exception for a field that the structure lacks.
 func (r *Request) decode(in any, invalid errs.Reason) error {
 	if r.protocol == queryProtocol { // the parser has limited the number of parameters
 		return r.decodeForm(in, invalid)

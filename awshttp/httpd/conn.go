@@ -18,18 +18,19 @@ import (
 // conn is a connection whose deadlines are extended as long as the client makes progress.
 //
 // readLimit is the time when the client has run out of time. The deadline of the socket, readArmed, is the same or
-// earlier. If it expires too early, it is set again. So a busy connection sets a timer only now and then, not several
+// earlier. If it expires too early, it is set again. So a busy connection sets a timer only occasionally, not several
 // times per request.
 //
 // One goroutine reads and writes. Close may be called from another.
 type conn struct {
 	net.Conn
-	passedTLS *tls.ConnectionState // of a client whose TLS ends at another node, which has passed the connection on
+	// TLS state of a client whose TLS ends at another node, which has passed the connection on
+	passedTLS *tls.ConnectionState
 
 	l         *listener
 	proxy     bool   // the peer is a trusted proxy
 	exposed   bool   // see Origin.Exposed, if the connection has no TLS
-	forwarded Origin // of a trusted proxy's current request; zero between requests
+	forwarded Origin // origin of a trusted proxy's current request; zero between requests
 
 	counted sync.Mutex   // guards client, and changes of held
 	client  netip.Addr   // the address to which the connection and held are counted
@@ -48,7 +49,7 @@ type conn struct {
 	sinceMove            int       // bytes of the body since readLimit was last extended
 	bodyEnd              time.Time // deadline for the whole body; zero means none
 
-	gathered []byte // what was written and not sent; nil outside Coalesce
+	gathered []byte // buffered, unsent data; nil outside Coalesce
 
 	unread atomic.Bool // the client may still be sending, so read and drop some input before closing
 	closed atomic.Bool
@@ -95,7 +96,7 @@ func (c *conn) armRead(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-// startBody sets the deadlines for a body instead of those for a header.
+// startBody switches from the header deadlines to the body deadlines.
 func (c *conn) startBody() {
 	c.inBody = true
 	c.moved()
@@ -139,7 +140,7 @@ func (c *conn) hold(n int64) bool {
 	return true
 }
 
-// countTo counts the connection of a proxy to a client. It returns false if the client has too many connections, or if
+// countTo attributes a proxy's connection to a client. It returns false if the client has too many connections, or if
 // the connection is closed.
 func (c *conn) countTo(client netip.Addr) bool {
 	if client == c.client { // only this goroutine changes c.client
@@ -155,7 +156,7 @@ func (c *conn) countTo(client netip.Addr) bool {
 	return true
 }
 
-// leave gives back all that is counted for a closed connection.
+// leave releases everything that was charged for a closed connection.
 func (c *conn) leave() {
 	c.counted.Lock()
 	defer c.counted.Unlock()

@@ -1,5 +1,5 @@
 // Package queryserver is the request path of all Query services. It parses a request, verifies its signature, calls the
-// service, writes the result or the error in the service's dialect, and calls the observer, also after a panic. It
+// service, writes the result or the error in the service's dialect, and calls the observer, even after a panic. It
 // knows no action and decides no permission.
 package queryserver
 
@@ -47,8 +47,8 @@ type Service struct {
 
 	HideValues bool // see query.Decoder
 
-	Namespace string // of responses; "" means the form that IAM has
-	// BadRequest gives the caller's faults the status 400 instead of IAM's 404 and 409, and invalid parameters the code
+	Namespace string // XML namespace of responses; "" means the form that IAM has
+	// BadRequest gives client errors the status 400 instead of IAM's 404 and 409, and invalid parameters the code
 	// ValidationError instead of InvalidInput.
 	BadRequest bool
 
@@ -56,7 +56,7 @@ type Service struct {
 	Links []string
 	// Files returns public documents by their paths.
 	Files map[string]func(context.Context) ([]byte, error)
-	// Put takes the PUTs below Paths, as the action Put. Nothing but the path authenticates them.
+	// Put handles PUT requests below Paths, as the action Put. Nothing but the path authenticates them.
 	Put func(ctx context.Context, path, body string) error
 	// Identify authenticates the requests whose header Authorization has the Scheme. It gets the rest of the header.
 	Scheme   string
@@ -79,7 +79,7 @@ type Request struct {
 	Time      time.Time
 	SignedV2  bool   // with Signature Version 2
 	Operator  bool   // made by [Server.InvokeForm]
-	Path      string // of the URL; empty for a call of another service
+	Path      string // path of the URL; empty for a call of another service
 
 	// Finally, if Service.Run sets it, is called once the response is encoded.
 	Finally func()
@@ -127,8 +127,8 @@ func (r *Request) Account() string { return r.Who.AccountID }
 type Server struct {
 	cfg         awshttp.Config
 	route       awshttp.Route
-	buffers     sync.Pool // of *buffer
-	compressors sync.Pool // of *gzip.Writer
+	buffers     sync.Pool // holds *buffer
+	compressors sync.Pool // holds *gzip.Writer
 	service     Service
 	auth        *queryauth.Authenticator
 }
@@ -247,7 +247,7 @@ func (r *exchange) onPanic(failed func(error)) {
 	}
 }
 
-// accept makes a form that of the request, and reports whether the service has its action.
+// accept attaches a parsed form to the request, and reports whether the service has its action.
 func (r *exchange) accept(form *query.Form) bool {
 	r.Version, r.form, r.decoder = form.Version, form, query.NewDecoder(form)
 	r.decoder.HideValues = r.service.HideValues

@@ -11,8 +11,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
-// MaxBuffered is how many calls of an account may build or send a response from memory at once. Further calls wait.
-// The account's root has as many of its own, so that no user can keep the root from revoking that user's keys.
+// MaxBuffered is how many calls of an account may build or send a response from memory at once. Further calls wait. The
+// account's root has a separate allowance of the same size, so that no user can keep the root from revoking that user's
+// keys.
 const MaxBuffered = 32
 
 // SmallResponse is the size up to which a complete response no longer counts for MaxBuffered, like the buffers of its
@@ -23,7 +24,7 @@ const SmallResponse = 64 << 10
 const LargeResponse = 1 << 20
 
 // MaxResponseBytes is how many bytes the large responses of an account may take at once. As with MaxBuffered, the root
-// has as many of its own.
+// has a separate allowance of the same size.
 const MaxResponseBytes = 24 << 20
 
 // How long a call waits at most. Waiting slows a client down at no cost to the server, whereas a client that is refused
@@ -39,17 +40,17 @@ const (
 	refusalPause = time.Second
 )
 
-// Kind says how much memory a call needs.
+// Kind describes how much memory a call needs.
 type Kind uint8
 
 // The kinds.
 const (
 	Streamed       Kind = iota // a fixed amount, whatever the sizes of the request and the response
 	Buffered                   // enough for the whole response
-	bufferedOfRoot             // the same, for the root of the account
+	bufferedOfRoot             // the same, for the root user of the account
 )
 
-// BufferedFor returns the kind of a buffered call. root says that the caller is the root of its account.
+// BufferedFor returns the kind of a buffered call. root indicates that the caller is the root of its account.
 func BufferedFor(root bool) Kind {
 	if root {
 		return bufferedOfRoot
@@ -57,7 +58,7 @@ func BufferedFor(root bool) Kind {
 	return Buffered
 }
 
-// Call is the current call of one connection. The zero value stands for no call, and is used again for each call of the
+// Call is the current call of one connection. The zero value means no call, and is used again for each call of the
 // connection. It is safe for concurrent use.
 type Call struct {
 	mu      lock.Mutex
@@ -65,7 +66,7 @@ type Call struct {
 	account *account // kept after the end, because the next call usually has the same account
 	working bool     // the server has work left to do, for which the call needs a slot
 
-	buffers  *semaphore         // of the account, for the kind of the call
+	buffers  *semaphore         // buffer semaphore of the account, for the kind of the call
 	memory   *weighted.Weighted // likewise
 	reserved int64              // bytes of memory
 
@@ -97,7 +98,7 @@ func (c *Call) Begin(g *Gate, account string, kind Kind) bool {
 	return false
 }
 
-// begin passes the limits one after the other. If a limit refuses the call, begin returns the counter of that limit.
+// begin passes the limits sequentially. If a limit refuses the call, begin returns the counter of that limit.
 func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 	a, counts := c.account, &c.gate.Counts
 	acquire := func(s *semaphore, held *bool, timeout time.Duration) bool {
@@ -209,7 +210,7 @@ func (c *Call) Reserve(size int, encoded bool) bool {
 	return true
 }
 
-// Complete says that a response of size bytes is complete and only has to be sent, which needs no slot.
+// Complete indicates that a response of size bytes is complete and only has to be sent, which needs no slot.
 func (c *Call) Complete(size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

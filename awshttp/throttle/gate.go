@@ -20,9 +20,10 @@ const (
 	// interval is the time between two adjustments of the concurrency slots.
 	interval = 50 * time.Millisecond
 	// memory is the number of intervals for which a call makes its account a competitor, and for which slot limits stay
-	// in force after the last call has waited.
+	// in effect after the last call has waited.
 	memory = int64(5 * time.Second / interval)
-	// extraTurns is how many more slots an account has that asks for less than a quarter of what the busiest one does.
+	// extraTurns is the number of extra slots for an account whose demand is less than a quarter of the busiest
+	// account's.
 	extraTurns = 8
 	// outsideTurn is about how long the server works on a call outside of its slot: on the socket, the header and the
 	// signature. Without it, a flood of the cheapest calls would seem to ask for little.
@@ -40,11 +41,11 @@ type Limits struct {
 	Concurrent int64 // calls that have begun and whose responses have not been sent completely
 }
 
-// Config holds what a Gate needs. The zero value is valid.
+// Config holds the dependencies and settings of a Gate. The zero value is valid.
 type Config struct {
 	// Limits is called for each call, so it must be fast. nil means that no account has hard limits.
 	Limits func(account string) Limits
-	// Load returns the load since its last call, where 1 and more means saturated. nil measures the processors.
+	// Load returns the load since its last call, where 1 and more means saturated. nil measures the CPUs.
 	Load func() float64
 }
 
@@ -54,7 +55,8 @@ type Counts struct {
 	RefusedRate        atomic.Int64 // by Limits.Rate
 	RefusedConcurrency atomic.Int64 // by Limits.Concurrent or MaxBuffered
 	RefusedCompetition atomic.Int64 // after waiting for a slot
-	Turns              atomic.Int64 // of each busy account at the moment; 0 while accounts do not compete
+	// concurrency slots of each busy account at the moment; 0 while accounts do not compete
+	Turns atomic.Int64
 }
 
 // Gate decides when the calls of accounts may begin. It is safe for concurrent use.
@@ -69,7 +71,7 @@ type Gate struct {
 
 	mu       sync.Mutex
 	accounts map[string]*account // all that have made a call; IAM limits their number
-	active   map[string]*account // those with a call in the last seconds
+	active   map[string]*account // accounts that made a call in the last few seconds
 	measured int64               // the last interval whose load was measured
 	pressed  int64               // the last interval in which the server was saturated or a call waited for a slot
 }
@@ -96,7 +98,7 @@ func New(c Config) *Gate {
 	if c.Load == nil {
 		g.cfg.Load = g.processors.load
 	}
-	g.tick.Store(2) // 0 stands for never, so it must not be the previous interval
+	g.tick.Store(2) // 0 represents never, so it must not be the previous interval
 	return g
 }
 
@@ -155,7 +157,7 @@ func (g *Gate) Run(ctx context.Context) {
 	}
 }
 
-// adjust ends an interval, and reports whether any account is active.
+// adjust recomputes the slots at the end of an interval, and reports whether any account is active.
 func (g *Gate) adjust() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -214,7 +216,7 @@ func (g *Gate) nextTurns(now int64, waited bool) int64 {
 	case turns == 0, now-g.pressed > memory:
 		return 0
 	case waited:
-		// Grant only as many slots as capacity allows. Trying more would delay the other accounts again and again.
+		// Grant only as many slots as capacity allows. Trying more would delay the other accounts repeatedly.
 		return int64(float64(turns) / max(load, 0.5))
 	}
 	return turns

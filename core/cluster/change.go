@@ -94,7 +94,7 @@ func (s *Service) saveAudit(ctx context.Context, m membership.NodeInfo, lost boo
 	return nil
 }
 
-// checkRemaining refuses to give up a node while the cluster depends on it because of other failures or changes. r is
+// checkRemaining refuses to remove a node while the cluster depends on it because of other failures or changes. r is
 // the roster after the change.
 func (s *Service) checkRemaining(r *membership.Roster, m membership.NodeInfo, to membership.State) error {
 	switch {
@@ -125,7 +125,7 @@ func (s *Service) checkRemaining(r *membership.Roster, m membership.NodeInfo, to
 	return nil
 }
 
-// checkChange refuses a change that could lose data or the majority.
+// checkChange rejects a change that could lose data or the majority.
 func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to membership.State, c Change) error {
 	refuse := func(why string) error { return errs.New(errs.Conflict, "", "node %s %s", m.Name, why) }
 	up := s.node.Peer().Up(m.ID)
@@ -209,7 +209,7 @@ func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 	return p, err
 }
 
-// planChange adds the change of the ring to b, and returns what it moves.
+// planChange adds the ring change to b, and returns the resulting data movement.
 func (s *Service) planChange(
 	ctx context.Context, before, after *membership.Roster, b *kv.Batch, change func(*ring.Builder) error,
 ) (p Plan, err error) {
@@ -242,7 +242,7 @@ func Conversion(now, next *ring.Ring) string {
 	return cmp.Or(next.Code().String(), "replicas")
 }
 
-// ringChange returns the change of the ring that a node's new state requires.
+// ringChange returns the ring change that a node's new state requires.
 func ringChange(nodeID string, to membership.State) func(*ring.Builder) error {
 	return func(b *ring.Builder) (err error) {
 		before := b.Devices()

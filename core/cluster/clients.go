@@ -18,7 +18,7 @@ import (
 )
 
 // A restricted node cannot verify signatures, because it has no secrets. So it passes each connection of a client to a
-// node that has the store, together with the client's address and its version of TLS.
+// storage node, together with the client's address and its version of TLS.
 
 // methodClient begins with the name of an Endpoint, the client's address, and its version of TLS and cipher suite (0
 // without TLS). For an iam.VPCClient, its other fields follow; VPC endpoints exist only once all nodes read them.
@@ -29,7 +29,7 @@ const (
 	// handshakeTimeout bounds the TLS handshake of a client, and the wait for a request that will be refused. Otherwise
 	// the timeouts of the serving node apply.
 	handshakeTimeout = 10 * time.Second
-	// writeTimeout is how long a client may refuse to read a response.
+	// writeTimeout is how long a client may stall without reading a response.
 	writeTimeout = time.Minute
 	// lingerTime is how long a client may keep sending after the last response, so that it gets no reset.
 	lingerTime = 2 * time.Second
@@ -43,10 +43,10 @@ type Endpoint interface {
 
 // Clients describes the clients of an endpoint.
 type Clients struct {
-	Name     string // of the endpoint; the same on all nodes
+	Name     string // name of the endpoint; the same on all nodes
 	Listener net.Listener
 	TLS      *tls.Config // nil for plain HTTP
-	// Additional says that another call of ServeClients has the same Name, and takes the clients of other nodes.
+	// Additional indicates that another call of ServeClients has the same Name, and takes the clients of other nodes.
 	Additional bool
 	// RunsGuest reports whether a node has the guest that it passes to this node. If nil, no node may pass an
 	// iam.VPCClient that has a VPC endpoint.

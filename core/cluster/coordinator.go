@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// pollInterval is how often the coordinator looks at the roster and asks the nodes for their reports.
+	// pollInterval is how often the coordinator checks the roster and polls the nodes for their reports.
 	pollInterval = time.Second
 	// computeOnlyRounds is the number of polls after which the coordinator asks the compute-only nodes too,
 	// except the restricted ones, which write no blobs.
@@ -152,7 +152,7 @@ func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (c
 	return sameNodes && noErrors
 }
 
-// storing returns the ids of the nodes with the store that responded at the start of the last pass.
+// storing returns the ids of the storage nodes that responded at the start of the last pass.
 func (m *replicaMonitor) storing() (ids []string) {
 	for id := range m.observed {
 		if _, computeOnly := m.computeOnly[id]; !computeOnly {

@@ -43,8 +43,8 @@ type NodeConfig struct {
 	Dir      *datadir.Dir
 	DataDirs []string // all data directories, which must be empty to join
 
-	Token       string // of the cluster to join; not needed after the first start
-	ComputeOnly bool   // join without a replica of the store and without devices
+	Token       string // token of the cluster to join; not needed after the first start
+	ComputeOnly bool   // join without a replica of the metadata store and without devices
 	// host:port for other nodes; if empty, it is derived from EndpointIP or the route to the cluster
 	Address    string
 	Peers      []string // addresses at which other nodes are looked for if they do not respond
@@ -56,7 +56,7 @@ type NodeConfig struct {
 	ElectionTimeout    time.Duration
 	Logger             *slog.Logger
 
-	Shares share.Rules // which rows each compute-only node follows
+	Shares share.Rules // which rows each compute-only node replicates
 
 	// NewGuard limits what compute-only nodes read and write. It may be nil.
 	NewGuard membership.NewGuard
@@ -154,7 +154,7 @@ func (n *Node) listen(ctx context.Context, address, toward string) error {
 	if err != nil {
 		return fmt.Errorf("cluster-address: %w", err)
 	}
-	host, _, _ := net.SplitHostPort(address) // Listen has accepted it
+	host, _, _ := net.SplitHostPort(address) // already validated by Listen
 	n.listener, n.address = l, net.JoinHostPort(host, fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
 	return nil
 }
@@ -227,8 +227,8 @@ func (n *Node) resume(ctx context.Context, store *datadir.Store) error {
 	return nil
 }
 
-// OnConnect calls f as soon as the node listens for other nodes: at once on a node of a cluster, and with the first
-// token on a single server. Parts of the server use it to register the calls that they serve.
+// OnConnect calls f as soon as the node listens for other nodes: at once on a cluster node, and with the first token on
+// a single server. Parts of the server use it to register the calls that they serve.
 func (n *Node) OnConnect(f func(*membership.Node)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -290,7 +290,7 @@ func (n *Node) Check(ctx context.Context) error {
 	return n.Peer().Check(ctx)
 }
 
-// RequireStore refuses an action on a compute-only node.
+// RequireStore returns an error on a compute-only node, which has no metadata store replica.
 func (n *Node) RequireStore(action string) error {
 	if n.computeOnly {
 		return errs.New(errs.Conflict, "",
@@ -394,7 +394,7 @@ func (n *Node) connect() (*membership.Node, error) {
 	return p, err
 }
 
-// markOriginal only warns about an error, because a node must start on a full disk.
+// markOriginal logs errors instead of returning them, because a node must start on a full disk.
 func (n *Node) markOriginal() {
 	if err := n.cfg.Dir.MarkOriginal(); err != nil {
 		n.cfg.Logger.Warn("a copy of this data directory may be mistaken for the original", "err", err)

@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Every node repairs its own partitions. The coordinator tells the nodes when to look and when to yield, adds up their
-// results, and lets the ring take its next step.
+// Every node repairs its own partitions. The coordinator tells the nodes when to scan and when to yield, adds up their
+// results, and lets the ring advance to its next rebalancing step.
 
 // repairOrder is the body of the coordinator's request for a report.
 type repairOrder struct {
@@ -34,13 +34,13 @@ func (s *Service) follow(o repairOrder) {
 	}
 }
 
-// counts is the sum of the passes of all nodes. Only the coordinator reports it.
+// counts totals the repair passes of all nodes. Only the coordinator reports it.
 type counts struct {
 	Ring    uint64 `json:"ring,omitempty"`    // the version to which the counts apply
 	Pending int64  `json:"pending,omitempty"` // see health.Blobs
 	Short   int64  `json:"short,omitempty"`
 	Fewest  int    `json:"fewest,omitempty"`
-	// the nodes with the store that responded when the replicas were counted
+	// the storage nodes that responded when the replicas were counted
 	Counted []string `json:"counted,omitempty"`
 }
 
@@ -49,7 +49,7 @@ func countsOf(r repair.PassResult, nodes []string) counts {
 }
 
 // sumPasses adds up the last passes of those nodes for which use is true. It reports whether the passes have checked
-// every partition with this version of the ring.
+// every partition with this ring version.
 func sumPasses(reports map[string]report, rg *ring.Ring, use func(report) bool) (sum repair.PassResult, complete bool) {
 	sum = repair.PassResult{Version: rg.Version(), Tolerates: ring.MaxReplicas}
 	for _, r := range reports {
@@ -122,7 +122,7 @@ func progressIn(reports map[string]report) (sum repair.Progress) {
 	return sum
 }
 
-// Redundancy says how well the data is protected now, and what the nodes do about that.
+// Redundancy describes how well the data is protected now, and the progress of repairs.
 type Redundancy struct {
 	Code   string `json:"code,omitempty"` // erasure code of large objects, such as "4+2"; missing if they have replicas
 	Coding string `json:"coding"`         // the operator's choice: auto, off, or a code
@@ -131,7 +131,7 @@ type Redundancy struct {
 	Best   string `json:"best,omitempty"`
 	Paused bool   `json:"paused,omitempty"` // see ring.Ring.Paused
 	// Tolerates is the number of failure domains (nodes, or the disks of a single server) whose loss all data survives:
-	// the least of Store, Keys and Bodies. Bodies is -1 if some cannot be read. Both are missing until the bodies are
+	// the least of Store, Keys and Bodies. Bodies is -1 if some cannot be read. Both are missing until the blobs are
 	// counted after a change.
 	Tolerates *int  `json:"tolerates,omitempty"`
 	Bodies    *int  `json:"bodies,omitempty"`
@@ -143,7 +143,7 @@ type Redundancy struct {
 }
 
 // Redundancy asks all nodes for the state of their repair. pending is the number of replicas and fragments that are
-// missing or misplaced, or -1 if they are not counted yet for this version of the ring.
+// missing or misplaced, or -1 if they are not counted yet for this ring version.
 func (s *Service) Redundancy(ctx context.Context, rg *ring.Ring) (r Redundancy, pending int64) {
 	reports := map[string]report{s.node.ID(): s.report()}
 	if !s.store.Alone() {
@@ -169,7 +169,7 @@ func (s *Service) redundancyIn(reports map[string]report, rg *ring.Ring) Redunda
 			r.Bodies, r.Short = new(b.Tolerates(placed)), b.Short
 		}
 	}
-	for _, node := range reports { // the replicator counts what exists, and does not know what is damaged
+	for _, node := range reports { // the replicator counts existing replicas, including corrupt ones
 		if node.Unrepairable > 0 || node.LostBodies > 0 {
 			r.Bodies = new(-1)
 		}
@@ -181,7 +181,7 @@ func (s *Service) redundancyIn(reports map[string]report, rg *ring.Ring) Redunda
 	return r
 }
 
-// survivedByStore returns the number of failure domains whose loss the store and the keys survive.
+// survivedByStore returns the number of failure domains whose loss the metadata store and the keys survive.
 func survivedByStore(reports map[string]report, rg *ring.Ring) (store, keys int) {
 	byDisk := len(reports) == 1 &&
 		!slices.ContainsFunc(rg.All(), func(d ring.Device) bool { return d.Node != rg.All()[0].Node })

@@ -23,10 +23,10 @@ type report struct {
 	Version      string `json:"version"`
 	Started      int64  `json:"started"`  // differs after a restart
 	RepairErrors int64  `json:"unmended"` // grows when the node fails to repair a missing replica
-	// the node is compute-only, and a node that has the store does not respond to it
+	// the node is compute-only, and a storage node does not respond to it
 	CutOff bool `json:"cutOff,omitempty"`
 
-	Round  int64         `json:"round,omitempty"` // of the last repairOrder
+	Round  int64         `json:"round,omitempty"` // round number of the last repairOrder
 	Repair repair.Status `json:"repair,omitzero"`
 	counts
 }
@@ -83,8 +83,8 @@ func (s *Service) report() report {
 // NoteAuditDelivery records the result of this node's last audit log delivery, for its health report.
 func (s *Service) NoteAuditDelivery(err error) { s.auditDelivery.Store(&err) }
 
-// askable returns the nodes that one request may ask for their reports. In a large cluster, those are not the
-// restricted nodes.
+// askable returns the nodes that one request may ask for their reports. In a large cluster, restricted nodes are
+// skipped.
 func askable(r *membership.Roster) []membership.NodeInfo {
 	small := !r.Large()
 	return r.Excerpt(func(string) bool { return small }).Current()
@@ -122,7 +122,7 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo, orde
 		asking.Go(func() {
 			var r report
 			if text, err := n.Call(ctx, m.ID, methodReport, request); err == nil && json.Unmarshal(text, &r) == nil {
-				if m.Restricted { // it has no say about the safety of data
+				if m.Restricted { // a restricted node is not trusted to report on data safety
 					r.counts, r.Repair, r.Copies, r.Unreachable = counts{}, repair.Status{}, health.Copies{}, nil
 					r.Unrepairable, r.LostBodies, r.DifferingShards, r.Index = 0, 0, 0, index.Status{}
 				}
@@ -139,8 +139,8 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo, orde
 	return all
 }
 
-// blobsIn returns the counts of replicas for a version of the ring, or nil if there are none that still hold. Counts
-// end with the failure of a node that they include, also before the coordinator has noticed that failure.
+// blobsIn returns the counts of replicas for a ring version, or nil if there are none that still hold. Counts end with
+// the failure of a node that they include, also before the coordinator has noticed that failure.
 func blobsIn(reports map[string]report, version uint64) *health.Blobs {
 	silent := func(id string) bool { _, responds := reports[id]; return !responds }
 	for _, r := range reports {
@@ -151,8 +151,7 @@ func blobsIn(reports map[string]report, version uint64) *health.Blobs {
 	return nil
 }
 
-// pendingIn returns the replicas that are missing or misplaced in a version of the ring; -1 if they are not counted
-// yet.
+// pendingIn returns the replicas that are missing or misplaced in a ring version; -1 if they are not counted yet.
 func pendingIn(reports map[string]report, version uint64) int64 {
 	if b := blobsIn(reports, version); b != nil {
 		return b.Pending

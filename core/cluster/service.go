@@ -29,7 +29,7 @@ type Hosts interface {
 	RemoveHost(ctx context.Context, id string) error
 }
 
-// Repairer is what the package needs of the repair of blobs.
+// Repairer is the interface to the repair of blobs that the package needs.
 type Repairer interface {
 	Counters() *repair.Counters
 	Status() repair.Status
@@ -37,7 +37,7 @@ type Repairer interface {
 	Wake()
 }
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Node     *Node // after Resume
 	Ring     *repair.Manager
@@ -45,13 +45,13 @@ type Config struct {
 	Hosts    Hosts
 	Monitor  *Monitor     // sees the service from Start on
 	Index    *index.Store // may be nil
-	// RevokeBlobLeases ends the blob leases of a node that was removed.
+	// RevokeBlobLeases revokes the blob leases of a node that was removed.
 	RevokeBlobLeases func(ctx context.Context, node string) error
-	// SaveAudit is called before a storage node is removed. lost says that the node does not respond. An
-	// error refuses the removal. SaveAudit may be nil.
+	// SaveAudit is called before a storage node is removed. lost indicates that the node does not respond. An error
+	// refuses the removal. SaveAudit may be nil.
 	SaveAudit func(ctx context.Context, node string, lost bool) error
 
-	Version     string // of the binary, for the status
+	Version     string // version of the binary, for the status
 	Logger      *slog.Logger
 	Controllers *controller.Metrics // may be nil
 }
@@ -69,8 +69,8 @@ type Service struct {
 
 	// counted is set on the coordinator while no node needs another pass of the replicator.
 	counted         atomic.Pointer[counts]
-	round           atomic.Int64          // of the last repairOrder
-	differingShards atomic.Int64          // at the last comparison of their replicas
+	round           atomic.Int64          // round number of the last repairOrder
+	differingShards atomic.Int64          // shards whose replicas differed at the last comparison
 	lostBodies      atomic.Int64          // at the last scrub
 	auditDelivery   atomic.Pointer[error] // the result of the last one
 

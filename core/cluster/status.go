@@ -55,8 +55,8 @@ func (s *Service) status(ctx context.Context, withTenants bool) (c Status, err e
 	return c, nil
 }
 
-// forwardStatus returns the status of a node that has the store, with what is wrong with this compute-only node. If no
-// such node responds, it returns own. unasked says that the other node has no report of this node.
+// forwardStatus returns the status of a storage node, plus this compute-only node's problems. If no such node responds,
+// it returns own. unasked indicates that the other node has no report of this node.
 func (s *Service) forwardStatus(ctx context.Context, own Status, unasked bool) Status {
 	c, err := s.askStatus(ctx)
 	if err != nil {
@@ -125,7 +125,7 @@ func (s *Service) CompareReplicas(ctx context.Context) (differing int64, err err
 	return differing, nil
 }
 
-// SetLostBodies records how many objects without a body a scrub has found, for the status.
+// SetLostBodies records how many objects without object data a scrub has found, for the status.
 func (s *Service) SetLostBodies(n int64) { s.lostBodies.Store(n) }
 
 // DifferingShards returns the result of the last call of CompareReplicas.

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
-// Invitation asks for a token, and returns it.
+// Invitation is both the request and the response for creating a join token.
 type Invitation struct {
 	Valid   time.Duration `json:"valid"`             // in nanoseconds
 	Address string        `json:"address,omitempty"` // where this server listens for nodes
@@ -26,13 +26,13 @@ type Status struct {
 	PendingMoves int          `json:"pendingMoves"`      // replicas of partitions that later steps of the ring move
 	// replicas of blobs that are missing or misplaced; -1 if not known
 	PendingReplicas int64      `json:"pendingCopies"`
-	Redundancy      Redundancy `json:"redundancy,omitzero"` // missing if an older program responds
+	Redundancy      Redundancy `json:"redundancy,omitzero"` // missing if an older release responds
 
-	// Problems and Summary are those of health.Verdict. They are missing if an older program responds.
+	// Problems and Summary are copied from health.Verdict. They are missing if an older release responds.
 	Problems []health.Problem `json:"problems,omitempty"`
 	Summary  string           `json:"summary,omitempty"`
 
-	// Version is the cluster version: the lowest that any node runs. It is missing if an older program responds.
+	// Version is the cluster version: the lowest that any node runs. It is missing if an older release responds.
 	Version kv.Version `json:"clusterVersion,omitempty"`
 }
 
@@ -76,8 +76,8 @@ type HostStatus struct {
 	NATGateways  int            `json:"natGateways"`
 	Balancers    int            `json:"loadBalancers"`
 	Instances    []HostInstance `json:"instances"`
-	// Brief says that the four fields above were not read, because the region is large, or that a compute-only node has
-	// asked.
+	// Brief indicates that the four fields above were not read, because the region is large, or that a compute-only
+	// node has asked.
 	Brief bool `json:"brief,omitempty"`
 }
 
@@ -101,7 +101,7 @@ type Change struct {
 
 	// For a join.
 	Zone   string  `json:"zone,omitempty"`
-	Weight float64 `json:"weight,omitempty"` // size of its disk in GiB; 0 is that of the largest device
+	Weight float64 `json:"weight,omitempty"` // size of its disk in GiB; 0 means the size of the largest device
 }
 
 // HostOnly reports whether the change leaves the votes and the blobs of the node unchanged.
@@ -109,17 +109,17 @@ func (c Change) HostOnly() bool {
 	return c.Verb == "cordon" || c.Verb == "drain" && c.InstancesOnly
 }
 
-// Plan describes what a change moves, and the state afterwards.
+// Plan describes the data movement that a change causes, and the resulting state.
 type Plan struct {
-	Shards   int   `json:"shards"` // whose voters change
+	Shards   int   `json:"shards"` // number of shards whose voters change
 	Moves    int   `json:"moves"`  // replicas of partitions
 	Bytes    int64 `json:"bytes"`  // an estimate
-	Voters   int   `json:"voters"` // of the control shard
-	Replicas int   `json:"copies"` // of each blob
+	Voters   int   `json:"voters"` // number of voters of the control shard
+	Replicas int   `json:"copies"` // number of replicas of each blob
 	// Converts is set if all large objects are converted: to this erasure code, or to "replicas".
 	Converts string          `json:"converts,omitempty"`
 	Forecast repair.Forecast `json:"forecast,omitzero"`
 
-	Instances int `json:"instances"` // that the node has
+	Instances int `json:"instances"` // number of instances that the node has
 	Volumes   int `json:"volumes"`
 }

@@ -48,8 +48,7 @@ func CreateLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 }
 
 // create runs qemu-img create. For a LUKS header the tool times its key derivation, and QEMU 7.2.22 gives up if the
-// first round fits between two ticks of the kernel (crypto/pbkdf.c). On a fast processor that is common, so create
-// tries again.
+// first round fits between two ticks of the kernel (crypto/pbkdf.c). On a fast CPU that is common, so create retries.
 func create(ctx context.Context, d *hypervisor.Disk, size int64, options ...string) error {
 	const attempts = 100
 	for n := 1; ; n++ {
@@ -124,7 +123,7 @@ func MergeLayer(ctx context.Context, d *hypervisor.Disk) error {
 	if err := syncFile(bottom); err != nil {
 		return err
 	}
-	// The header is kept correct for operators who open the files by hand.
+	// The header is kept correct for operators who open the files manually.
 	part.Path, part.Layers, part.Backing = above, nil, nil
 	t = newTool(d.Key)
 	return t.qemuImg(ctx, "rebase", "-u", "-F", string(QCOW2), "-b", bottom, t.disk(&part, part.Path))
@@ -133,7 +132,7 @@ func MergeLayer(ctx context.Context, d *hypervisor.Disk) error {
 // extent is a range of a disk, as qemu-img map prints it.
 type extent struct {
 	Start, Length int64
-	Depth         int // of the file that decides its content; 0 is the top
+	Depth         int // depth of the file that decides its content; 0 is the top
 	Zero, Data    bool
 	Offset        int64 // in that file; 0 for compressed data
 }

@@ -30,7 +30,7 @@ type Config struct {
 	Owner string
 	// Accel selects how guests are executed. Empty means KVM if it works, and TCG otherwise.
 	Accel hypervisor.Accel
-	// CPUModel is libvirt's name of the processor that new VMs get. Empty means the host's own processor.
+	// CPUModel is libvirt's name of the CPU that new VMs get. Empty means the host's own CPU.
 	CPUModel string
 	// MachineType is the emulator's name of the board that new VMs get. Empty means the newest.
 	MachineType string
@@ -45,7 +45,7 @@ type Config struct {
 	// TranslationCache is the size of TCG's code cache in MiB. For a small guest, it is the largest part of the
 	// emulator's memory.
 	TranslationCache int
-	// Cgroups has the groups for Spec.Account. Nil leaves each VM in a group of its own.
+	// Cgroups holds the groups for Spec.Account. Nil leaves each VM in a group of its own.
 	Cgroups *cgroup.Tree
 	// Log receives what is not returned to a caller, such as lost connections.
 	Log *slog.Logger
@@ -305,8 +305,8 @@ func (d *Driver) Undefine(ctx context.Context, name string) error {
 	if err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
 		return err
 	}
-	// libvirt writes a definition under this name and renames it without a sync, so a power cut can leave it. No call
-	// removes it, and it does no harm if this fails.
+	// libvirt writes a definition under this name and renames it without a sync, so a power failure can leave it. No
+	// call removes it, and it does no harm if this fails.
 	_ = os.Remove(filepath.Join("/etc/libvirt/qemu", filepath.Base(name)+".xml.new"))
 	return nil
 }
@@ -325,7 +325,7 @@ func (d *Driver) Get(ctx context.Context, name string) (hypervisor.VM, error) {
 	return m, nil
 }
 
-// inactive returns the description for the next start of a VM, and live that of the present run.
+// inactive returns the description for the next start of a VM, and live that of the current run.
 func inactive(l *lv.Libvirt, dom lv.Domain) (*libvirtxml.Domain, error) {
 	return readXML(l, dom, lv.DomainXMLInactive|lv.DomainXMLSecure)
 }

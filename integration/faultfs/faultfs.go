@@ -5,7 +5,7 @@
 // ended the fault. The test's own process serves the file system, so the test should use [Disk.Backing] to look at
 // files.
 //
-// The package needs root. It knows nothing about the server.
+// The package needs root. It is independent of the server.
 package faultfs
 
 import (
@@ -94,7 +94,7 @@ type Disk struct {
 	fault   Fault
 	changed chan struct{} // closed by the next Set
 	reads   Reads
-	file    uint64 // of the last read
+	file    uint64 // file of the last read
 	end     uint64
 }
 

@@ -33,7 +33,7 @@ type Options struct {
 	Env  []string // additional environment variables, NAME=value
 	// command that executes the server, such as setpriv with options; it must keep the same process
 	Launcher  []string
-	SecretKey string        // of the root; "" means the usual secret
+	SecretKey string        // secret key of the root; "" means the usual secret
 	StartWait time.Duration // timeout for /readyz; 0 means testutil.Timeout
 }
 
@@ -179,7 +179,7 @@ func (s *Server) Launch() error {
 		"AUREOLE_HOST_FIREWALL=off", // a killed server would leave its rules in the firewalls of this machine
 		"GORACE=halt_on_error=0 exitcode=66 atexit_sleep_ms=0",
 	)
-	if s.opts.IP != "" { // the test is a client on another machine; older programs would refuse a flag
+	if s.opts.IP != "" { // the test is a client on another machine; older releases would refuse a flag
 		cmd.Env = append(cmd.Env, "AUREOLE_TRUST_PLAIN_HTTP=true")
 	}
 	cmd.Env = append(cmd.Env, s.opts.Env...)

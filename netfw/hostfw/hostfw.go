@@ -1,7 +1,7 @@
 // Package hostfw lets the packets of guests through the firewalls that other programs keep on the host: Docker, ufw and
 // firewalld.
 //
-// # What it guarantees
+// # Guarantees
 //
 //   - Traffic is allowed only for the uplinks of one prefix, with each firewall's own tools, and only if it has rules
 //     in the namespace of the process.
@@ -9,13 +9,13 @@
 //   - Problems are found by sending packets, not by reading rules.
 //   - No program is run while no rule changes, unless the host uses the legacy iptables, which has no events.
 //
-// # What it needs
+// # Dependencies
 //
 // Root, and the commands of those programs on the PATH.
 //
-// # What it may not know
+// # Out of scope
 //
-// This package knows nothing of networks and guests. The host's own table decides what guests may reach.
+// This package is independent of networks and guests. The host's own table decides what guests may reach.
 package hostfw
 
 import (
@@ -31,7 +31,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// Mode says what a server does about the firewalls of other programs.
+// Mode describes what a server does about the firewalls of other programs.
 type Mode string
 
 // The modes. The empty mode means Off.
@@ -57,7 +57,7 @@ type Port struct {
 	Number   uint16
 }
 
-// Firewalls stands for the firewalls of the host, as the server with one prefix sees them.
+// Firewalls represents the firewalls of the host, as the server with one prefix sees them.
 type Firewalls struct {
 	// Prefix starts all of the server's interface names. In uplink names it is followed by the letter u.
 	Prefix string

@@ -29,7 +29,7 @@ type Keeper struct {
 	problem   atomic.Pointer[string]
 
 	// Only Run uses the rest.
-	opened   map[Program]bool  // since the program became active
+	opened   map[Program]bool  // since the firewall manager became active
 	reopened bool              // since packets last passed
 	failures map[string]string // the last error of each step
 }
@@ -40,7 +40,7 @@ func NewKeeper(f Firewalls, mode Mode, log *slog.Logger) *Keeper {
 		failures: map[string]string{}}
 }
 
-// Changed says that rules of the host have changed. It does not block.
+// Changed indicates that rules of the host have changed. It does not block.
 func (k *Keeper) Changed() {
 	select {
 	case k.changed <- struct{}{}:
@@ -55,7 +55,7 @@ func (k *Keeper) UseIPv6(on bool) {
 	}
 }
 
-// Problem says which packets did not pass at the last probe, and how to cure that. It is empty if all passed.
+// Problem describes which packets did not pass at the last probe, and how to cure that. It is empty if all passed.
 func (k *Keeper) Problem() string {
 	if p := k.problem.Load(); p != nil {
 		return *p

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
-// A new address is announced several times: a message may be lost, and the former host may still reply for a moment.
+// A new address is announced several times: a message may be lost, and the previous host may still reply for a moment.
 const (
 	announcements    = 5
 	announceInterval = 250 * time.Millisecond
@@ -35,7 +35,7 @@ type Announcer struct {
 	mu      sync.Mutex
 	sockets map[socketKey]announceSocket
 	held    map[netip.Addr]int       // link indexes
-	claimed map[netip.Addr]time.Time // of held addresses; see MovedFunc
+	claimed map[netip.Addr]time.Time // when each held address was claimed; see MovedFunc
 }
 
 type socketKey struct {

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Limiter names a pair of token buckets, one for each direction, which the taps of a guest share. Each bucket is a tbf
-// qdisc on an ifb device. A tap redirects its packets to the device, and gets them back when their turn has come. The
-// name has at most 12 characters.
+// Limiter identifies a pair of token buckets, one for each direction, which the taps of a guest share. Each bucket is a
+// tbf qdisc on an ifb device. A tap redirects its packets to the device, and gets them back when their turn has come.
+// The name has at most 12 characters.
 type Limiter string
 
 // The prefixes of a limiter's devices, for what the guest sends and for what the guest receives.
@@ -110,7 +110,7 @@ func hooksOf(tap netlink.Link) netlink.Qdisc {
 	}}
 }
 
-// Unlimit takes a tap from its limiter. It is no error if the tap has none.
+// Unlimit takes a tap from its limiter. It is not an error if the tap has none.
 func (n *Namespace) Unlimit(tap netlink.Link) error {
 	err := n.Handle.QdiscDel(hooksOf(tap))
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) {

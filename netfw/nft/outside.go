@@ -41,8 +41,8 @@ type Outside struct {
 // Interface is an interface of the host.
 type Interface struct {
 	Name string
-	// Bridge says that packets may leave by the same interface. With br_netfilter, the frames between the ports of a
-	// bridge pass the forward hook in that way.
+	// Bridge indicates that packets may leave by the same interface. With br_netfilter, the frames between the ports of
+	// a bridge pass the forward hook in that way.
 	Bridge bool
 }
 
@@ -216,7 +216,7 @@ func toThisHost() match {
 	return match{&expr.Fib{Register: reg, FlagDADDR: true, ResultADDRTYPE: true}, differs(native32(unix.RTN_UNICAST))}
 }
 
-// Remove deletes the table. It is no error if there is none.
+// Remove deletes the table. It is not an error if there is none.
 func (t *Table) Remove() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

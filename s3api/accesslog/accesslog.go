@@ -3,8 +3,8 @@
 //
 // Add never blocks, and memory is limited. Accounts share the memory, so a flood of requests to the buckets of one
 // account loses only records of that account. The records for a destination are delivered in the order in which they
-// were added. Close delivers the remaining ones. As at Amazon, delivery is best effort: records are lost if the process
-// crashes or the destination refuses them. Refusals are logged.
+// were added. Close delivers the remaining ones. As in Amazon S3, delivery is best effort: records are lost if the
+// process crashes or the destination refuses them. Refusals are logged.
 //
 // The package does not depend on HTTP. The caller determines the format of the records.
 package accesslog
@@ -45,7 +45,7 @@ type Log struct {
 	mu struct {
 		sync.Mutex
 		batches map[destination]*batch
-		bytes   map[string]int // of the batches, by account
+		bytes   map[string]int // total size of the batches, by account
 		warned  int64          // dropped records that have been logged
 		closed  bool
 	}
@@ -145,7 +145,7 @@ func (l *Log) run(ctx context.Context) {
 // Flush delivers all records in memory.
 func (l *Log) Flush(ctx context.Context) { l.deliver(ctx, 0) }
 
-// Close stops the worker and delivers the remaining records. What is not delivered when ctx is done is lost.
+// Close stops the worker and delivers the remaining records. Records that are undelivered when ctx is done are lost.
 func (l *Log) Close(ctx context.Context) {
 	l.stop()
 	l.done.Wait()

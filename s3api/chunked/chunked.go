@@ -26,7 +26,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/sigv4"
 )
 
-// The reasons of errors. Their values are the S3 codes.
+// The error reasons. Their values are the S3 codes.
 const (
 	IncompleteBody        errs.Reason = "IncompleteBody"
 	InvalidChunkSize      errs.Reason = "InvalidChunkSizeError"
@@ -41,7 +41,7 @@ const (
 // Limits of the aws-chunked encoding.
 const (
 	maxChunkLine = 1 << 10 // size and signature of a chunk; clients send less than 100 bytes
-	maxTrailer   = 8 << 10 // of all trailers together
+	maxTrailer   = 8 << 10 // maximum size of all trailers together
 	maxTrailers  = 16
 	bufferSize   = 4 << 10
 )
@@ -59,8 +59,8 @@ type Options struct {
 	Trailer string
 	// MinChunk is the minimum size of every chunk but the last; 0 allows any size.
 	MinChunk int64
-	// Signature is the signature of the request. With STREAMING-AWS4-HMAC-SHA256-PAYLOAD and its variants, that of the
-	// first chunk covers it.
+	// Signature is the signature of the request. With STREAMING-AWS4-HMAC-SHA256-PAYLOAD and its variants, the first
+	// chunk's signature covers it.
 	Signature *sigv4.Verified
 }
 

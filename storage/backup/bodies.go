@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/erasure"
 )
 
-// alone is the minimum size of a blob that gets pieces of its own. These pieces do not depend on the neighboring blobs,
-// so they need not be written again after an interrupted backup.
+// alone is the minimum size of a blob that gets pieces (repository files) of its own. These pieces do not depend on the
+// neighboring blobs, so they need not be written again after an interrupted backup.
 const alone = 4 << 20
 
 // mostWaiting is the maximum number of index entries that wait for the hash of the current piece.
@@ -21,7 +21,7 @@ const mostWaiting = 1 << 16
 
 // AddBodies adds the blobs of all devices, each once, in the order of their partitions. If a replica is damaged, the
 // replica on another device is used. Fragments are decoded, so a backup has whole blobs. A blob that cannot be read is
-// left out; see [Writer.Lost].
+// omitted; see [Writer.Lost].
 func (w *Writer) AddBodies(devices []blobpool.Device, partitions int) error {
 	b := bodies{w: w, devices: devices}
 	if w.prev != nil {

@@ -16,9 +16,9 @@ import (
 type CompactOptions struct {
 	// MinDead is the minimum fraction of dead bytes in a segment that is compacted; 0 is 0.5. Holes do not count.
 	MinDead float64
-	// MaxSegments is the maximum number of segments to compact; 0 is no limit.
+	// MaxSegments is the maximum number of segments to compact; 0 means no limit.
 	MaxSegments int
-	// Limit is called before n bytes are read, and may block to limit the rate; nil is no limit.
+	// Limit is called before n bytes are read, and may block to limit the rate; nil means no limit.
 	Limit func(ctx context.Context, n int) error
 }
 
@@ -26,7 +26,7 @@ type CompactOptions struct {
 type CompactStats struct {
 	Segments  int           // segments removed
 	Moved     int           // blobs copied
-	Copied    int64         // bytes of bodies copied
+	Copied    int64         // bytes of blobs copied
 	Reclaimed int64         // bytes of the segment files that were removed
 	Corrupt   []blobref.Ref // live blobs that could not be copied; their segments are kept
 }
@@ -105,8 +105,9 @@ func (d *Device) candidates(minDead float64) []*segment {
 	return out
 }
 
-// compactable returns the fraction of dead bytes in a segment, or 0 if the segment may not be compacted. sparse says
-// that nearly all of the segment is holes or dead. Such segments are merged, so that their number stays bounded.
+// compactable returns the fraction of dead bytes in a segment, or 0 if the segment may not be compacted. sparse
+// indicates that nearly all of the segment is holes or dead. Such segments are merged, so that their number stays
+// bounded.
 func (x *index) compactable(s *segment) (dead float64, sparse bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

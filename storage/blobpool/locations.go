@@ -68,7 +68,7 @@ func (ls Locations) WithCode(c blobref.Code) Locations {
 	return ls.Filter(func(l Location) bool { return l.Ref.Fragment.Code == c })
 }
 
-// Codes returns the different codes; the zero value stands for replicas.
+// Codes returns the different codes; the zero value means replicas.
 func (ls Locations) Codes() (codes []blobref.Code) {
 	for _, l := range ls {
 		if !slices.Contains(codes, l.Ref.Fragment.Code) {
@@ -126,7 +126,8 @@ func (ls Locations) Tolerates(rg *ring.Ring) (most int) {
 	return most
 }
 
-// Locate asks all attached devices for a blob. If some do not respond, it returns what the others have, and an error.
+// Locate asks all attached devices for a blob. If some do not respond, it returns the other devices' results, and an
+// error.
 func (p *Pool) Locate(ctx context.Context, ref blobref.Ref) (Locations, error) {
 	return p.view.Load().locate(ctx, ref, func(*device) bool { return true })
 }

@@ -74,7 +74,7 @@ type Guard struct {
 	mu        sync.RWMutex
 	origin    time.Time // the steady time when the monotonic clock was zero
 	corrected time.Time
-	verdict   error // of the last comparison
+	verdict   error // result of the last comparison
 	confirmed bool  // by the operator, and no majority has shared the clock since
 	lagging   bool  // see kv.Time.Lagging
 }
@@ -119,7 +119,7 @@ func (g *Guard) Time() kv.Time {
 	t := kv.TrustedTime(wall)
 	t.Doubt, t.Corrected = g.verdict, g.corrected
 	switch {
-	case errors.Is(g.verdict, ErrOutvoted): // the steady time is that of the majority
+	case errors.Is(g.verdict, ErrOutvoted): // the steady time agrees with the majority
 		t.Steady, t.Latest = steady, steady
 	case ahead > noise:
 		t.Steady, t.Earliest = steady, steady
@@ -135,7 +135,7 @@ func (g *Guard) Time() kv.Time {
 	return t
 }
 
-// Status describes an untrusted clock. The JSON names are on the wire between nodes.
+// Status describes an untrusted clock. The JSON names are part of the wire format between nodes.
 type Status struct {
 	Doubt    string    `json:"doubt,omitempty"` // completes "the clock"; empty if the clock is trusted
 	Outvoted bool      `json:"outvoted,omitempty"`
@@ -172,12 +172,12 @@ func (g *Guard) Check(ctx context.Context) int {
 		g.logged = false
 	}
 	if err := g.save(ctx); err != nil {
-		g.cfg.Logger.Debug("cannot record the current time", "err", err) // the status reports the store
+		g.cfg.Logger.Debug("cannot record the current time", "err", err) // the status reports metadata store failures
 	}
 	return others
 }
 
-// advance adds to the steady time what the monotonic clock does not know: suspends, stops and tolerated jumps.
+// advance adds to the steady time the intervals that the monotonic clock misses: suspends, stops and tolerated jumps.
 func (g *Guard) advance() {
 	now := readUptime(g.cfg.Machine)
 	passed := now.monotonic - g.checked.monotonic
@@ -206,7 +206,8 @@ func (g *Guard) correct(to time.Time) {
 }
 
 // Confirm declares the clock of this server right, and with it the clocks of the nodes that agree. It changes nothing
-// if the clock is trusted. The error is ErrOutvoted, or one of the store; the next Check then tries to record again.
+// if the clock is trusted. The error is ErrOutvoted, or one of the metadata store; the next Check then tries to record
+// again.
 func (g *Guard) Confirm(ctx context.Context) error {
 	wall, monotonic := g.cfg.Machine.Clocks() // the time that the operator means, even if the clock jumps again
 	g.Check(ctx)

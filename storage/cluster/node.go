@@ -27,7 +27,7 @@ type Config struct {
 	Self     NodeInfo
 	Region   string
 	Identity Identity
-	Secret   []byte            // of the cluster; nil on a restricted node
+	Secret   []byte            // secret of the cluster; nil on a restricted node
 	Files    map[string][]byte // further secrets that new nodes get, unless they are restricted
 	Listener net.Listener
 	Network  platform.Network
@@ -47,11 +47,12 @@ type Config struct {
 	Disk       Disk     // if it is nil, a damaged store is not replaced
 
 	// Damaged is needed with Disk. It is called once, when the node has stopped because its store is damaged. The node
-	// and the store must then be closed and opened again, and Resume fetches the store from the other nodes.
+	// and the metadata store must then be closed and opened again, and Resume fetches the metadata store from the other
+	// nodes.
 	Damaged func()
-	// OpenLog opens the store for the logs. If empty is set, it removes an existing one first.
+	// OpenLog opens the metadata store for the logs. If empty is set, it removes an existing one first.
 	OpenLog func(empty bool) (*local.Store, error)
-	// Founded records durably that this server is a node of a cluster from now on.
+	// Founded records durably that this server is a cluster node from now on.
 	Founded func() error
 }
 
@@ -64,8 +65,8 @@ type Node struct {
 	roster atomic.Pointer[Roster]
 
 	refreshing   sync.Mutex
-	revision     kv.Index              // of roster
-	moved        map[string]move       // by id
+	revision     kv.Index              // revision of roster
+	moved        map[string]move       // keyed by id
 	hosts        map[string]hostRecord // as of hostsChanged
 	hostsChanged kv.Index              // revision of hostsChangedRow
 
@@ -77,8 +78,8 @@ type Node struct {
 	tasks  sync.WaitGroup
 }
 
-// Listen returns a node. A server that is alone founds a cluster when the first other node joins; a server that already
-// belongs to a cluster must call Resume. The caller must call Close before it closes the store.
+// Listen returns a node. A standalone server founds a cluster when the first other node joins; a server that already
+// belongs to a cluster must call Resume. The caller must call Close before it closes the metadata store.
 func Listen(store *Store, cfg Config) (*Node, error) {
 	c, err := cfg.peerConfig(store)
 	if err != nil {
@@ -103,9 +104,9 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 	return n
 }
 
-// Resume rejoins the cluster, and waits until the store can be read. seeds are the addresses of nodes by their ids,
-// and are used until this node has the roster. If the cluster has a version that this binary does not know, the error
-// is ErrNewerVersion.
+// Resume rejoins the cluster, and waits until the metadata store can be read. seeds are the addresses of nodes by their
+// ids, and are used until this node has the roster. If the cluster has a version that this binary does not know, the
+// error is ErrNewerVersion.
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
 	defer func() { err = cmp.Or(n.store.checkVersion(), err) }()
 	release := n.HoldCrowd()
@@ -141,7 +142,7 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 		// A timeout also ends the handshakes, so on a slow network or machine no later attempt would get further.
 		err := n.check(ctx, shards, max(checkTimeout, n.cfg.Election*3/2))
 		release()
-		switch { // the other nodes with the store may be among those that wait
+		switch { // the other storage nodes may be among those that wait
 		case err == nil && n.cfg.Self.ComputeOnly:
 			if err := n.followShare(ctx); err != nil {
 				return err
@@ -197,7 +198,7 @@ func (n *Node) Activate(ctx context.Context) error {
 		func(r *Roster) error { return r.activate(n.cfg.Self, n.store.Alone()) })
 }
 
-// found turns a server that is alone into a cluster of one node. Commits wait meanwhile.
+// found turns a standalone server into a single-node cluster. Commits wait meanwhile.
 func (n *Node) found() (err error) {
 	if !n.store.Alone() {
 		return n.store.Err()
@@ -219,7 +220,7 @@ func (n *Node) found() (err error) {
 		err = n.start()
 	}
 	if err != nil {
-		n.store.Fail(err) // the server may restart as a node of a cluster, so no commit may bypass the log
+		n.store.Fail(err) // the server may restart as a cluster node, so no commit may bypass the log
 		return err
 	}
 	n.cfg.Logger.Info("this server is now the first node of a cluster")

@@ -15,7 +15,7 @@ import (
 const (
 	// MaxStoringNodes is the maximum number of storage nodes, which each apply every write.
 	MaxStoringNodes = 32
-	// MaxStoringNodesExternal replaces MaxStoringNodes once the index is external.
+	// MaxStoringNodesExternal replaces MaxStoringNodes once the object index is external.
 	MaxStoringNodesExternal = 128
 	// MaxComputeOnly is the maximum number of nodes without a replica.
 	MaxComputeOnly = 10_000
@@ -49,11 +49,11 @@ type NodeInfo struct {
 	Host    bool   `json:"host,omitempty"` // it runs instances
 	State   State  `json:"state"`
 
-	ComputeOnly bool `json:"computeOnly,omitempty"` // it has no replica of the store and no device
+	ComputeOnly bool `json:"computeOnly,omitempty"` // it has no replica of the metadata store and no device
 
 	// Key is the node's own key, by which the other nodes recognize it.
 	Key peer.PublicKey `json:"key,omitzero"`
-	// Restricted says that the node is compute-only and has no master key.
+	// Restricted indicates that the node is compute-only and has no master key.
 	Restricted bool `json:"restricted,omitempty"`
 }
 
@@ -63,7 +63,7 @@ type Roster struct {
 	Nodes       []NodeInfo   `json:"members"`
 	Invitations []invitation `json:"invitations,omitempty"`
 
-	// Version is the version of the cluster; 0 if none is stored. ChangeRoster ignores an attempt to lower it.
+	// Version is the cluster version; 0 if none is stored. ChangeRoster ignores an attempt to lower it.
 	Version kv.Version `json:"-"`
 
 	index IndexLocation
@@ -76,7 +76,7 @@ type Roster struct {
 	storing []NodeInfo
 }
 
-// freeze makes Find by an id, Storing and Size independent of the number of nodes.
+// freeze precomputes lookups, so that Find by ID, Storing and Size take constant time.
 func (r *Roster) freeze() {
 	if r.byID != nil {
 		return
@@ -90,7 +90,7 @@ func (r *Roster) freeze() {
 	}
 }
 
-// Size returns the number of current nodes, including those that the roster of a compute-only node leaves out.
+// Size returns the number of current nodes, including those that the roster of a compute-only node omits.
 func (r *Roster) Size() int {
 	if r.byID != nil {
 		return len(r.byID) + r.unread
@@ -171,9 +171,9 @@ func (r *Roster) roles() (all []replicated.NodeInfo) {
 	return all
 }
 
-// put adds a node under a name that is free, or updates what a node says about itself.
+// put adds a node under a name that is free, or updates a node's self-reported details.
 func (r *Roster) put(m NodeInfo) error {
-	// Nodes that have swapped their addresses report them one after the other.
+	// Nodes that have swapped their addresses report them sequentially.
 	if other := r.Find(m.Address); other != nil && r.Find(m.ID) == nil {
 		return fmt.Errorf("%w: node %s has the address %s; if that node is lost, first run "+
 			`"aureole cluster remove --force %[2]s" on another node`, ErrRefused, other.Name, m.Address)

@@ -24,15 +24,15 @@ const (
 	maxTokenNodes = 7
 )
 
-// Token is what a new node needs to join.
+// Token is a join token for a new node.
 type Token struct {
-	Addresses []string // of nodes
+	Addresses []string // addresses of nodes
 	Authority []byte   // public key that identifies the cluster
 	secret    []byte
-	keys      [][]byte // of the nodes at Addresses
+	keys      [][]byte // keys of the nodes at Addresses
 }
 
-// invitation is what the cluster keeps of a token.
+// invitation is the cluster's stored record of a join token.
 type invitation struct {
 	Hash    string    `json:"hash"`
 	Expires time.Time `json:"expires"`
@@ -50,7 +50,7 @@ func (i invitation) expired() bool { return time.Now().After(i.Expires) }
 // ID returns the id by which the token is listed and revoked. The id does not reveal the token.
 func (t Token) ID() string { return invitation{Hash: hashOf(t.secret)}.id() }
 
-// ParseToken parses what Invite returns.
+// ParseToken parses the output of Invite.
 func ParseToken(text string) (Token, error) {
 	rest, ok := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
 	data, err := base64.RawURLEncoding.DecodeString(rest)
@@ -135,7 +135,7 @@ func (r *Roster) Tokens() []TokenInfo {
 	return all
 }
 
-// RevokeToken makes the token with an id useless. A node that the token has admitted stays in the roster.
+// RevokeToken revokes the join token with the given ID. A node that the token has admitted stays in the roster.
 func (r *Roster) RevokeToken(id string) {
 	r.Invitations = slices.DeleteFunc(r.Invitations, func(i invitation) bool { return i.id() == id })
 }

@@ -26,15 +26,17 @@
 //
 // With a key command, all files with keys are encrypted; see [RunKeyCommand].
 //
-// Every directory has the manifest, the keys and the socket, and up to three have the store. Directories are known by
-// their content. One that fails or hangs is left out until it works again, and no call waits for it while others work.
+// Every directory has the manifest, the keys and the socket, and up to three have the metadata store. Directories are
+// known by their content. One that fails or hangs is omitted until it works again, and no call waits for it while
+// others work.
 //
 // Only one process at a time can use a directory. The lock belongs to the kernel, so a killed process leaves none
 // behind. A directory with a newer schema is refused and not changed. A directory with an older one is migrated in
 // steps, which can be repeated after a crash. Files are written durably and atomically.
 //
-// [OpenStore] and [OpenDevices] open the store and the devices in the data directories of a server. Once the server has
-// started, neither treats an empty directory as a new store or device, because its disk may only be unmounted.
+// [OpenStore] and [OpenDevices] open the metadata store and the devices in the data directories of a server. Once the
+// server has started, neither treats an empty directory as a new store or device, because its disk may only be
+// unmounted.
 //
 // The package needs a local file system with flock. It does not know what the rows and the blobs mean.
 package datadir
@@ -78,7 +80,7 @@ type Manifest struct {
 	Created time.Time `json:"created"`
 	Started bool      `json:"started"` // a server has started successfully at least once
 
-	// Initialized says that the operator has asked for a new region in this directory; see Init.
+	// Initialized indicates that the operator has asked for a new region in this directory; see Init.
 	Initialized bool `json:"initialized,omitempty"`
 
 	// KeepOrphans means that a repair has lost object records, so orphaned blobs must not be deleted.
@@ -91,25 +93,26 @@ type Manifest struct {
 	Hypervisor  string `json:"hypervisor,omitempty"`
 	InstanceDir string `json:"instanceDir,omitempty"`
 
-	// GuestsOutside says that real guests have run here by a version that keeps them out of private networks.
+	// GuestsOutside indicates that real guests have run here by a version that keeps them out of private networks.
 	GuestsOutside bool `json:"guestsOutside,omitempty"`
 
-	// InstanceDevice has the directory of instances, unless it is 0; see Devices.PrepareInstances.
+	// InstanceDevice holds the directory of instances, unless it is 0; see Devices.PrepareInstances.
 	InstanceDevice blobref.DeviceID `json:"instanceDevice,omitempty"`
 
-	// Served is how the server was last started; see Remember.
+	// Served records how the server was last started; see Remember.
 	Served *Served `json:"served,omitempty"`
 
 	// Wrapping is set if the files with keys are encrypted; see RunKeyCommand.
 	Wrapping *Wrapping `json:"wrapping,omitempty"`
 
-	// Membership is set if the server is a node of a cluster.
+	// Membership is set if the server is a cluster node.
 	Membership *Membership `json:"member,omitempty"`
 
 	// Disks are the directories of the server, if it has several.
 	Disks []string `json:"spares,omitempty"`
 
-	// StoreCopies is the number of copies of the store that the operator has chosen; 0 means as many as are useful.
+	// StoreCopies is the number of copies of the metadata store that the operator has chosen; 0 means as many as are
+	// useful.
 	StoreCopies int `json:"storeCopies,omitempty"`
 
 	// Revision grows with each change, so that a directory that has missed a change is recognized.
@@ -119,7 +122,7 @@ type Manifest struct {
 // Dir is the data directories of a server, which this process has locked.
 type Dir struct {
 	path      string // where it was opened
-	storePath string // which had the newest copy of the store then
+	storePath string // the directory which had the newest copy of the metadata store then
 	lock      *os.File
 	manifest  Manifest
 	fresh     bool
@@ -214,11 +217,11 @@ func (d *Dir) ID() string { return d.manifest.ID }
 // Fresh reports whether Open has created the data directory.
 func (d *Dir) Fresh() bool { return d.fresh }
 
-// Store returns the directory with the copy of the store that was the newest when d was opened.
+// Store returns the directory with the copy of the metadata store that was the newest when d was opened.
 func (d *Dir) Store() string { return StoreDir(d.storePath) }
 
-// Snapshots returns the directory for snapshots of the store. They are removed when the process that took them ends, or
-// on the next start.
+// Snapshots returns the directory for snapshots of the metadata store. They are removed when the process that took them
+// ends, or on the next start.
 func (d *Dir) Snapshots() string { return filepath.Join(d.storePath, "snapshots") }
 
 // RemoveSnapshots removes the snapshots that a killed process has left.

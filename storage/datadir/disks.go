@@ -21,11 +21,11 @@ import (
 type disk struct {
 	contents              // at the start; only the path for a directory that was added later
 	full     bool         // when it was claimed
-	calls    atomic.Int32 // that are running
+	calls    atomic.Int32 // number of calls that are running
 
 	// Dir.mu guards these fields.
 	fault   error // why the directory is not used
-	current bool  // it has the small files as they are now
+	current bool  // its copies of the small replicated files are up to date
 
 	mu     sync.Mutex
 	held   []io.Closer // the lock and the socket
@@ -73,7 +73,8 @@ func (k *disk) close() {
 
 func closeDisks(disks []*disk) { onEach(disks, 0, func(k *disk) error { k.close(); return nil }) }
 
-// startBytes is the free space below which a start prefers other disks: opening the store writes its log to tables.
+// startBytes is the free space below which a start prefers other disks: opening the metadata store writes its log to
+// tables.
 const startBytes = 64 << 20
 
 // claim locks the directory, and checks that its disk takes a write or is merely full.
@@ -147,8 +148,8 @@ func (d *Dir) faultAt(path string) (err error) {
 	return err
 }
 
-// Call calls f, which uses the file at path. If that file is in a directory that is left out, Call fails at once. If
-// the disk hangs and the server has others, Call returns mirrorfs.ErrHangs while f is still running.
+// Call calls f, which uses the file at path. If that file is in a directory that is omitted, Call fails at once. If the
+// disk hangs and the server has others, Call returns mirrorfs.ErrHangs while f is still running.
 func (d *Dir) Call(path string, f func() error) error {
 	disks := d.selectDisks(func(k *disk) bool { return strings.HasPrefix(path+"/", k.path+"/") })
 	if len(disks) != 1 || slices.Equal(disks, d.current()) {
@@ -251,8 +252,8 @@ func (d *Dir) replicate() {
 	}
 }
 
-// CheckDisks stops using the directories that fail or hang, and takes back those that work again. A running server must
-// call it every few seconds.
+// CheckDisks stops using the directories that fail or hang, and resumes using those that work again. A running server
+// must call it every few seconds.
 func (d *Dir) CheckDisks() {
 	d.checking.Lock()
 	defer d.checking.Unlock()
@@ -288,8 +289,8 @@ func (d *Dir) CheckDisks() {
 
 var errNotChecked = errors.New("the directory has not been checked yet")
 
-// setDisks makes paths the directories of the server. They must have their labels. A directory that leaves loses its
-// small files, unless the server was opened there.
+// setDisks sets the server's directories. They must have their labels. A directory that is removed loses its small
+// files, unless the server was opened there.
 func (d *Dir) setDisks(paths []string) error {
 	have := pathsOf(d.all())
 	for _, path := range paths {
@@ -306,7 +307,7 @@ func (d *Dir) setDisks(paths []string) error {
 	}
 	if was := d.manifest.Disks; !slices.Equal(listed, was) {
 		if err := d.update(func(m *Manifest) { m.Disks = listed }); err != nil {
-			_ = d.update(func(m *Manifest) { m.Disks = was }) // so that the next call tries again
+			_ = d.update(func(m *Manifest) { m.Disks = was }) // so that the next call retries
 			return err
 		}
 	}
@@ -341,7 +342,7 @@ func (d *Dir) admit(path string) {
 	if i := slices.IndexFunc(d.disks, func(o *disk) bool { return o.path == path }); i < 0 {
 		d.disks = append(d.disks, k)
 	} else if !d.disks[i].current {
-		go d.disks[i].close() // which may hang
+		go d.disks[i].close() // this may hang
 		d.disks[i] = k
 	}
 	d.announce()

@@ -21,8 +21,8 @@ func (ds *Devices) own() []ring.Device {
 	})
 }
 
-// Reconcile opens the devices whose disks were missing or full and work now, and gives the store and the keys the
-// copies that they lack. A running server must call it every few seconds.
+// Reconcile opens the devices whose disks were missing or full and work now, and gives the metadata store and the keys
+// the copies that they lack. A running server must call it every few seconds.
 func (ds *Devices) Reconcile(ctx context.Context) error {
 	for _, d := range ds.own() {
 		if _, waits := ds.awaited.Load(d.ID); waits && ds.dir.faultAt(d.Hint) == nil {
@@ -35,14 +35,15 @@ func (ds *Devices) Reconcile(ctx context.Context) error {
 	return ds.cfg.Store.reconcile(ctx, ds.own)
 }
 
-// copyStore is the last step of a change of the devices. The change stands even if the copies have to wait.
+// copyStore is the last step of a change of the devices. The change remains in effect even if the copies have to wait.
 func (ds *Devices) copyStore(ctx context.Context) {
 	if err := ds.cfg.Store.reconcile(ctx, ds.own); err != nil {
 		ds.cfg.Logger.Warn("the metadata store and the keys will be replicated later", "err", err)
 	}
 }
 
-// Remove removes a device like repair.Manager.RemoveDevice, and then the store and the keys from its directory.
+// Remove removes a device like repair.Manager.RemoveDevice, and then the metadata store and the keys from its
+// directory.
 func (ds *Devices) Remove(ctx context.Context, id blobref.DeviceID) (repair.Forecast, error) {
 	if err := ds.keepInstances(id); err != nil {
 		return repair.Forecast{}, err
@@ -106,14 +107,14 @@ func (ds *Devices) Replace(ctx context.Context, id blobref.DeviceID, path string
 	if err := ds.Manager.Reopen(ctx, id); err != nil {
 		return err
 	}
-	// The new version of the ring makes all nodes look for what the device lacks.
+	// The new ring version makes all nodes look for replicas that are missing from the device.
 	_, err := ds.Manager.Change(ctx, func(b *ring.Builder) error { return b.Activate(id) })
 	ds.copyStore(ctx)
 	return err
 }
 
 // ReplaceAt is like Replace for the disk that was mounted at path. It returns the device, or 0 for a directory that has
-// only a copy of the store.
+// only a copy of the metadata store.
 func (ds *Devices) ReplaceAt(ctx context.Context, path string) (blobref.DeviceID, error) {
 	if d := ds.deviceAt(path); d != nil {
 		return d.ID, ds.Replace(ctx, d.ID, "")

@@ -82,7 +82,7 @@ func replicatedFiles() []string {
 	return slices.Concat(sharedFiles(), []string{rosterFile, "credentials", "server.json"}, checkedFiles())
 }
 
-// smallFiles has the content of those replicatedFiles that exist.
+// smallFiles holds the content of those replicatedFiles that exist.
 type smallFiles map[string][]byte
 
 func readSmallFiles(path string) (smallFiles, error) {
@@ -133,7 +133,7 @@ func removeSmallFiles(path string) (err error) {
 	return err
 }
 
-// checkNew returns an error if the store or the small files would replace foreign files in a directory.
+// checkNew returns an error if the metadata store or the small files would replace foreign files in a directory.
 func checkNew(path string) error {
 	for _, name := range append(replicatedFiles(), "store", "store.old", "store.next", "store-log", "snapshots") {
 		if exists(filepath.Join(path, name)) {

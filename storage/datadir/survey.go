@@ -14,17 +14,17 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
-// storeLabel is the file that marks a directory for a copy of the store, which is no device.
+// storeLabel is the file that marks a directory for a copy of the metadata store, which is not a device.
 const storeLabel = "aureole-store"
 
-// contents is what a directory holds. Disks are known by that, and not by their paths or their order.
+// contents describes a directory's contents. Disks are identified by their contents, not by path or order.
 type contents struct {
 	path      string
 	err       error    // why the directory cannot be read
 	manifest  Manifest // the zero value if there is none that can be read
 	label     Device   // the zero value if the directory is no device
 	storeOnly bool
-	epoch     uint64 // of its copy of the store
+	epoch     uint64 // epoch of its copy of the metadata store
 	alone     uint64 // see aloneFile
 	hasStore  bool
 	hasGuests bool // or their volumes
@@ -106,7 +106,7 @@ func (m *Manifest) supersedes(old *Manifest) bool {
 	if m.ID != old.ID {
 		return old.ID == ""
 	}
-	// Older programs counted no revisions.
+	// Older releases counted no revisions.
 	return cmp.Or(cmp.Compare(m.Revision, old.Revision), prefer(old.Membership != nil, m.Membership != nil),
 		cmp.Compare(m.Starts, old.Starts)) > 0
 }
@@ -145,7 +145,7 @@ func Home(paths []string) string {
 }
 
 // Open locks the directories of a server: those of paths that belong to it, in any order, and those that it remembers.
-// A directory that fails, hangs or is empty is left out. If no directory belongs to a server, paths[0] must be missing
+// A directory that fails, hangs or is empty is omitted. If no directory belongs to a server, paths[0] must be missing
 // or empty, and becomes that of a new server. An older schema is migrated. The caller must call Close.
 func Open(paths ...string) (*Dir, error) {
 	found, newest := survey(paths)
@@ -181,7 +181,7 @@ func Open(paths ...string) (*Dir, error) {
 	return d, nil
 }
 
-// checkFound refuses directories before any of them is written to.
+// checkFound rejects directories before any of them is written to.
 func checkFound(found []contents, newest contents) error {
 	var minio []string
 	for _, c := range found {

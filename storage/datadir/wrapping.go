@@ -19,15 +19,15 @@ import (
 
 // With a key command, the files that hold keys are encrypted with a random wrapping key. The manifest has that key
 // twice: encrypted with the secret that the command prints, and with the recovery passphrase. Every reader also takes a
-// file in the clear, so a crash while the files are being converted loses nothing.
+// file in plaintext, so a crash while the files are being converted loses nothing.
 
-// Wrapping is how a data directory gets the key that its files with keys are encrypted with.
+// Wrapping describes how to obtain the key that encrypts a data directory's key files.
 type Wrapping struct {
 	Command      string `json:"command"` // for sh -c
 	ByCommand    []byte `json:"byCommand"`
 	Salt         []byte `json:"salt"`
 	ByPassphrase []byte `json:"byPassphrase"`
-	// RotationDue says that the master key has been on the disk in the clear, and was not rotated since.
+	// RotationDue indicates that the master key has been on the disk in plaintext, and was not rotated since.
 	RotationDue bool `json:"rotationDue,omitempty"`
 }
 
@@ -35,7 +35,7 @@ type Wrapping struct {
 const wrappedPrefix = "aureole-wrapped:"
 
 // wrappingKey encrypts lines. The nonce follows from the content, so equal lines stay equal: files can then be compared
-// and merged without the key. A nil key leaves all in the clear.
+// and merged without the key. A nil key leaves all in plaintext.
 type wrappingKey []byte
 
 func (k wrappingKey) derive(purpose string, data []byte) []byte {
@@ -91,7 +91,7 @@ func (k wrappingKey) unwrap(text []byte) ([]byte, error) {
 // key command.
 type Secrets struct{ key wrappingKey }
 
-// Read is like os.ReadFile. It also reads files that are in the clear.
+// Read is like os.ReadFile. It also reads files that are in plaintext.
 func (s Secrets) Read(name string) ([]byte, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
@@ -131,8 +131,7 @@ func OpenSecrets(path string) (Secrets, error) {
 	return Secrets{key}, nil
 }
 
-// Secrets returns the Secrets of the directory. Unless [Dir.UseKeyCommand] was called, the first call is that of
-// OpenSecrets.
+// Secrets returns the Secrets of the directory. Unless [Dir.UseKeyCommand] was called, the first call runs OpenSecrets.
 func (d *Dir) Secrets() (Secrets, error) {
 	if s := d.secrets.Load(); s != nil {
 		return *s, nil

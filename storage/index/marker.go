@@ -23,7 +23,7 @@ const (
 	markerMoved  = "moved"  // for ever
 )
 
-// maxFreeze is how long a commit waits for a cutover before it takes the mover for dead.
+// maxFreeze is how long a commit waits for a cutover before it assumes that the migrating node has died.
 const maxFreeze = 3 * time.Second
 
 var errMarked = errors.New("index: the shard is frozen or has moved")
@@ -48,7 +48,7 @@ func (s *Store) readMarker(ctx context.Context, shard kv.Shard) (marker, error) 
 	return m, err
 }
 
-// noteMoved also has this node compact the deleted rows away.
+// noteMoved records that a shard has moved, and triggers compaction of its deleted local rows.
 func (s *Store) noteMoved(shard kv.Shard) {
 	if !s.moved[shard].Swap(true) {
 		s.Freed(shard, s.Size(shard, nil, nil))
@@ -70,7 +70,7 @@ func (s *Store) countMoved(ctx context.Context) (n int, err error) {
 	return n, nil
 }
 
-// Embedded reports whether a store has all rows of the index, and no move has begun.
+// Embedded reports whether a store has all rows of the object index, and no move has begun.
 func Embedded(ctx context.Context, store *cluster.Store) (bool, error) {
 	s := &Store{Store: store}
 	moved, err := s.countMoved(ctx)
@@ -94,7 +94,7 @@ func (s *Store) commitEmbedded(ctx context.Context, shard kv.Shard, b *kv.Batch)
 	return res, err
 }
 
-// awaitCutover returns when a commit to a shard with a marker should be tried again.
+// awaitCutover returns when a commit to a shard with a marker should be retried.
 func (s *Store) awaitCutover(ctx context.Context, shard kv.Shard) error {
 	for start := time.Now(); ; {
 		switch m, err := s.readMarker(ctx, shard); {

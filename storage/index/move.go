@@ -28,8 +28,8 @@ func (s *Store) Move(ctx context.Context) error {
 	return nil
 }
 
-// MoveNext moves one embedded shard to the database and deletes its embedded rows. After the last shard, the index is
-// external. MoveNext may be interrupted anywhere, and repeated on any node that has the store.
+// MoveNext moves one embedded shard to the database and deletes its embedded rows. After the last shard, the object
+// index is external. MoveNext may be interrupted anywhere, and repeated on any storage node.
 //
 // The error is ErrRefused if another move runs at the same time or, before the first shard, if some node does not
 // confirm that it can use the database.
@@ -212,7 +212,7 @@ func (m *mover) replaceToken(ctx context.Context) error {
 	return err
 }
 
-// load also keeps the head of the shard above all revisions and views of the embedded shard so far.
+// load keeps the head of the shard above all revisions and views of the embedded shard so far.
 func (m *mover) load(ctx context.Context, b *kv.Batch, revisions []kv.Index) error {
 	if m.token == nil {
 		b.IfAbsent([]byte(ownRow))
@@ -222,7 +222,7 @@ func (m *mover) load(ctx context.Context, b *kv.Batch, revisions []kv.Index) err
 	return m.db.Load(ctx, m.shard, b, revisions, m.applied+1)
 }
 
-// copyPage writes only how the next page differs from what an earlier mover has left.
+// copyPage copies the next page of rows. It writes only the rows that differ from an earlier attempt's copy.
 func (m *mover) copyPage(ctx context.Context) error {
 	p, err := m.nextPage(ctx)
 	if err != nil {

@@ -65,7 +65,7 @@ type unavailableError string
 func (e unavailableError) Error() string        { return string(e) }
 func (e unavailableError) Is(target error) bool { return target == kv.ErrUnavailable }
 
-// Reasons why a node cannot use the index. Each is also a kv.ErrUnavailable.
+// Reasons why a node cannot use the object index. Each is also a kv.ErrUnavailable.
 const (
 	// ErrNoDatabase means that Config.Connect is nil.
 	ErrNoDatabase = unavailableError("the node was started without --index-store")
@@ -78,7 +78,7 @@ const (
 	errUnused = unavailableError("the shard is not used before the index is external")
 )
 
-// Store is the store for the rows of objects. The methods that it gets from cluster.Store know only embedded shards.
+// Store is the store for object rows. The methods that it inherits from cluster.Store cover only embedded shards.
 type Store struct {
 	*cluster.Store
 	cfg  Config

@@ -15,7 +15,7 @@
 //
 // # Dependencies
 //
-// The package knows nothing about buckets, objects or EC2 instances: keys and values are bytes. The package that owns a
+// The package is independent of buckets, objects and EC2 instances: keys and values are bytes. The package that owns a
 // kind of row defines its keys with package keys.
 //
 // Package local implements Store with one Pebble. Package replicated implements it with a Raft group per shard.
@@ -66,7 +66,7 @@ var (
 	// little. See also [Reserve].
 	ErrNoSpace = errors.New("kv: no space left on device")
 	// ErrInvalid means that the batch is invalid, e.g. it has two operations on one key, or an addition to a value that
-	// is no counter. Nothing was changed. It is a bug of the caller.
+	// is not a counter. Nothing was changed. It is a bug of the caller.
 	ErrInvalid = errors.New("kv: invalid batch")
 	// ErrFailed means that the device has failed and the store refuses all commits. Nothing was changed. Durable data
 	// can still be read, except for keys of commits with an unknown outcome. The process must be restarted.
@@ -103,7 +103,7 @@ type Result struct {
 	Index Index // index of the commit, which is the revision of all keys that it has put
 }
 
-// Usage has metrics about an engine.
+// Usage holds statistics about an engine.
 type Usage struct {
 	DiskBytes     uint64 // size of the files of the store
 	FreeBytes     uint64 // free space of the device; 0 if unknown
@@ -201,9 +201,10 @@ type Event struct {
 	Index   Index
 	Puts    []KV     // in the order of the batch
 	Deletes [][]byte // deleted keys, including those of ranges; a deleted key need not have existed
-	// Counters has the new encoded values of the counters that the batch has added to. Package remote leaves it empty.
+	// Counters holds the new encoded values of the counters that the batch has added to. Package remote leaves it
+	// empty.
 	Counters []KV
-	// Revisions has the revision of each of Puts if the event stands for several commits; see Share.
+	// Revisions holds the revision of each of Puts if the event stands for several commits; see Share.
 	Revisions []Index
 }
 

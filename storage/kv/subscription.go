@@ -12,10 +12,10 @@ import (
 // resubscribeAfter is how long a subscription waits after an error.
 const resubscribeAfter = 200 * time.Millisecond
 
-// A List that takes longer than slowList has up to maxBacklog bytes of events kept for it.
+// If List takes longer than slowList, up to maxBacklog bytes of events are buffered for it.
 const slowList, maxBacklog = 500 * time.Millisecond, 256 << 20
 
-// Subscription lists and watches the control shard, and begins again after any error. It calls one function at a time.
+// Subscription lists and watches the control shard, and restarts after any error. It calls one function at a time.
 type Subscription struct {
 	Store  Store
 	Logger *slog.Logger
@@ -27,13 +27,13 @@ type Subscription struct {
 	// Lost, if set, is called after an error. Commits are missed from then until the next call of List.
 	Lost func()
 
-	// Cache says that requests rely on what List and Apply keep in memory. See Shared.Track.
+	// Cache indicates that requests rely on what List and Apply keep in memory. See Shared.Track.
 	Cache bool
 	// Prefix, if set, says that Apply needs only the rows with that prefix.
 	Prefix string
 
 	w       Watcher
-	backlog []Event // what w has returned during List
+	backlog []Event // events received from w during List
 	from    Index   // where w has begun
 	applied atomic.Uint64
 }

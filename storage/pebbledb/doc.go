@@ -1,6 +1,6 @@
 // Package pebbledb holds all that depends on the internals of Pebble: the formats of its logs and manifests, the names
-// of its files, and how it reacts to errors. The store (kv/local) and the index of a device (blob) build on it. After
-// an upgrade of Pebble, this is the package to review; TestPebbleFormatIsKnown fails if the format has changed.
+// of its files, and how it reacts to errors. The database (kv/local) and the index of a device (blob) build on it.
+// After an upgrade of Pebble, this is the package to review; TestPebbleFormatIsKnown fails if the format has changed.
 //
 //   - [MarkedFS] records what Pebble has made durable, and [OpenMarked] compares that mark with the files.
 //   - [Repair] repairs flipped bits in logs, and reports what is lost.
@@ -17,14 +17,14 @@
 //
 // # Guarantees
 //
-//   - If a file that the store needs is missing, truncated, or damaged in its synced part, [OpenMarked] returns a
+//   - If a file that the database needs is missing, truncated, or damaged in its synced part, [OpenMarked] returns a
 //     [*DamageError] and changes nothing. The normal state after a crash or power failure is never reported as damage.
 //   - OpenMarked repairs what it can repair without loss: a missing marker, and a damaged manifest of which there is a
 //     copy. The damaged file is renamed and kept.
 //   - After each sync of a log, its size is written to the mark without another sync. This survives if the process is
 //     killed, and after a power failure the mark may have an older size. A commit waits only for that additional write.
 //
-// The package may not know what is stored.
+// The package must not depend on what is stored.
 package pebbledb
 
 import (
@@ -38,7 +38,7 @@ var ErrDamaged = errors.New("damaged")
 // DamageError means that a file has lost data that was synced to it.
 type DamageError struct {
 	Path   string
-	Offset int64 // of the first byte with a wrong checksum; -1 for the whole file
+	Offset int64 // offset of the first byte with a wrong checksum; -1 for the whole file
 	Reason string
 }
 

@@ -18,12 +18,12 @@ import (
 // Guard is the file system that Pebble uses. Pebble panics if it cannot write its log, and calls Fatalf if it cannot
 // write its manifest. Both would exit the process, even if only the disk is full. The guard prevents that:
 //
-//   - If the device is full, a write to the log or the manifest waits and is tried again. This is safe, because the
-//     result of a refused write is known.
+//   - If the device is full, a write to the log or the manifest waits and is retried. This is safe, because the result
+//     of a refused write is known.
 //   - After any other error of the log or the manifest, or a call of Fatalf, the guard fails permanently. From then on
 //     it does not create, change, rename or remove files, so the next start finds the files as they were at that
-//     moment. Writes to the log seem to succeed, so that Pebble does not panic. The store calls Err after every sync,
-//     so it never reports such a commit as successful.
+//     moment. Writes to the log seem to succeed, so that Pebble does not panic. The database calls Err after every
+//     sync, so it never reports such a commit as successful.
 //   - After an error of a table, Pebble repeats the flush or compaction. The guard delays that a little.
 type Guard struct {
 	vfs.FS
@@ -71,7 +71,7 @@ func (g *Guard) Fail(op, name string, err error) error {
 	return err
 }
 
-// Release ends all waits. It is called when the store is closed.
+// Release unblocks all waiters. It is called when the database is closed.
 func (g *Guard) Release() { g.once.Do(func() { close(g.stop) }) }
 
 // pause sleeps for d. It returns false if the guard was released before that.
@@ -104,7 +104,7 @@ func (g *Guard) untilSpace(name string, try func() error) error {
 	return err
 }
 
-// fileKind says what an error of a file means.
+// fileKind determines how an I/O error on a file is handled.
 type fileKind uint8
 
 const (
@@ -156,7 +156,7 @@ func (g *Guard) make(op, name string, call func() (vfs.File, error)) (vfs.File, 
 	return &guardFile{File: f, g: g, kind: kind, name: g.PathBase(name)}, nil
 }
 
-// openFailed returns what Pebble gets if a file could not be opened.
+// openFailed returns the result to give Pebble if a file could not be opened.
 func (g *Guard) openFailed(kind fileKind, err error) (vfs.File, error) {
 	if kind == logFile {
 		return nullFile{}, nil
@@ -223,7 +223,7 @@ func (g *Guard) Unwrap() vfs.FS { return g.FS }
 // Logger returns the logger that Pebble must use together with the guard.
 func (g *Guard) Logger() pebble.Logger { return guardLogger{g} }
 
-// guardLogger passes the messages of Pebble to slog.
+// guardLogger passes the Pebble messages to slog.
 type guardLogger struct{ guard *Guard }
 
 func (l guardLogger) Infof(format string, args ...any) {
@@ -236,7 +236,7 @@ func (l guardLogger) Errorf(format string, args ...any) {
 	l.guard.log.Error("pebble", "msg", fmt.Sprintf(format, args...))
 }
 
-// Fatalf is called when Pebble cannot continue. It makes the store fail, and does not exit the process. Pebble then
+// Fatalf is called when Pebble cannot continue. It makes the database fail, and does not exit the process. Pebble then
 // returns an error to its caller.
 func (l guardLogger) Fatalf(format string, args ...any) {
 	_ = l.guard.Fail("pebble", "store", fmt.Errorf(format, args...))

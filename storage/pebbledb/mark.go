@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// MarkFile is the name of the mark in the directory of the store. Pebble ignores it.
+// MarkFile is the name of the mark in the directory of the database. Pebble ignores it.
 const MarkFile = "DURABLE"
 
 // The file has three pages. The first two are written alternately, so that one of them is intact after an interrupted
@@ -28,7 +28,7 @@ const (
 type fileMark struct {
 	Number   uint64 `json:"number"`
 	Size     int64  `json:"size"`
-	Checksum uint32 `json:"checksum,omitempty"` // of the first Size bytes; only for a manifest
+	Checksum uint32 `json:"checksum,omitempty"` // checksum of the first Size bytes; only for a manifest
 }
 
 // mark is the content of a page.

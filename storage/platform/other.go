@@ -14,9 +14,9 @@ import (
 // Linux is false: the binary runs only ephemeral servers and clients.
 const Linux = false
 
-// What takes the place of the constants of Linux. The kernel refuses the number -1.
+// What replaces the constants of Linux. The kernel refuses the number -1.
 const (
-	ClockBoottime  = unix.CLOCK_MONOTONIC // which on macOS goes on during sleep
+	ClockBoottime  = unix.CLOCK_MONOTONIC // which on macOS continues during sleep
 	TCPUserTimeout = -1
 	SetLease       = -1
 	OpenDirect     = 0
@@ -44,5 +44,5 @@ func Memory() int64 { return 0 }
 // PeerUser fails.
 func PeerUser(*net.UnixConn) (uint32, error) { return 0, errors.ErrUnsupported }
 
-// YieldToOthers asks for the lowest priority for processors.
+// YieldToOthers asks for the lowest priority for CPUs.
 func YieldToOthers() { _ = unix.Setpriority(unix.PRIO_PROCESS, 0, 19) }

@@ -18,7 +18,7 @@ import (
 // ErrIndexNotEmbedded means that a snapshot would lack the index shards that are in an external database.
 var ErrIndexNotEmbedded = errors.New("a backup with an external index needs a running server and a finished move")
 
-// takeAny takes a snapshot wherever the index is.
+// takeAny takes a snapshot wherever the object index is.
 func (t *Snapshotter) takeAny(ctx context.Context) (Snapshot, func(), error) {
 	l, err := cluster.ReadIndexLocation(ctx, t.Store)
 	if err != nil {
@@ -47,7 +47,7 @@ func (t *Snapshotter) takeExternal(ctx context.Context) (s Snapshot, release fun
 	defer os.RemoveAll(dir)
 	c := local.Default(filepath.Join(dir, "store"))
 	c.Shards, c.CacheBytes, c.OpenFiles, c.Logger = t.Store.Store.Shards(), 32<<20, 100, slog.New(slog.DiscardHandler)
-	c.ReserveBytes *= 4 // the copy must fail before the store of the server runs out of space
+	c.ReserveBytes *= 4 // the copy must fail before the metadata store of the server runs out of space
 	whole, err := local.Open(c)
 	if err != nil {
 		return s, nil, err

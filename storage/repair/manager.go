@@ -39,7 +39,7 @@ type ManagerConfig struct {
 	Store kv.Store
 	Pool  blobpool.Config
 
-	// For a new ring, if the store has none yet.
+	// For a new ring, if the metadata store has none yet.
 	Ring    ring.Config
 	Devices []ring.Device
 
@@ -57,8 +57,8 @@ type ManagerConfig struct {
 	Logger *slog.Logger  // nil discards all messages
 }
 
-// Manager manages the ring of the store, the pool that uses it, and the devices of this node. All methods are safe for
-// concurrent use.
+// Manager manages the ring of the metadata store, the pool that uses it, and the devices of this node. All methods are
+// safe for concurrent use.
 type Manager struct {
 	cfg    ManagerConfig
 	log    *slog.Logger
@@ -67,12 +67,12 @@ type Manager struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 
-	changing lock.Mutex // serializes changes of the devices of this node
+	changing lock.Mutex // serializes changes of this node's devices
 
 	mu struct {
 		sync.Mutex
 		ring     *ring.Ring
-		rested   uint64 // version of the ring that needs no further steps
+		rested   uint64 // ring version that needs no further steps
 		repairer *Repairer
 		closed   bool
 	}
@@ -242,8 +242,8 @@ func (m *Manager) create(ctx context.Context, rg *ring.Ring) error {
 	return nil
 }
 
-// Stage adds a change of the ring to a batch of the control shard, with the condition that nobody else has changed the
-// ring. It returns the next ring and the plan. The caller commits the batch, and then calls Reload.
+// Stage adds a ring change to a batch of the control shard, with the condition that nobody else has changed the ring.
+// It returns the next ring and the plan. The caller commits the batch, and then calls Reload.
 func (m *Manager) Stage(
 	ctx context.Context, batch *kv.Batch, change func(*ring.Builder) error,
 ) (*ring.Ring, *ring.Plan, error) {
@@ -281,7 +281,7 @@ func drains(old, next *ring.Ring) bool {
 }
 
 // Change changes the ring. change may be called several times, each time with the current ring, and must always do the
-// same. If the error is kv.ErrUnknownOutcome, the caller must check the ring before it tries again.
+// same. If the error is kv.ErrUnknownOutcome, the caller must check the ring before it retries.
 func (m *Manager) Change(ctx context.Context, change func(*ring.Builder) error) (*ring.Plan, error) {
 	return m.changeIf(ctx, change, func(*ring.Plan) error { return nil })
 }
@@ -361,7 +361,7 @@ func (m *Manager) markStates(old, rg *ring.Ring) {
 	}
 }
 
-// Reload adopts the ring that is in the store.
+// Reload adopts the ring that is in the metadata store.
 func (m *Manager) Reload(ctx context.Context) error {
 	rg, _, err := m.load(ctx)
 	if err == nil {

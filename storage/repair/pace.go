@@ -22,7 +22,7 @@ const (
 	// blob counts as that much.
 	burst = 2 << 20
 	// The repair of a blob of largeBlob bytes keeps a core or a disk busy. More such repairs than the node has cores or
-	// disks only evict each other's buffers from the processor's caches.
+	// disks only evict each other's buffers from the CPU's caches.
 	largeBlob = 4 << 20
 )
 
@@ -89,7 +89,7 @@ type pacer struct {
 	r       *Repairer
 	running errgroup.Group
 	large   chan struct{} // holds a value for each running repair of a large blob
-	cost    int64         // of the current burst
+	cost    int64         // cost of the current burst
 	worked  atomic.Int64  // nanoseconds during which repairs of that burst were running
 	active  atomic.Int64  // repairs that are running
 }
@@ -128,7 +128,7 @@ func (p *pacer) start(ctx context.Context, size int64, repair func()) {
 // wait returns when no repair is running.
 func (p *pacer) wait() { _ = p.running.Wait() } // repairs return no errors
 
-// sleep returns false if ctx ends before d has passed.
+// sleep returns false if ctx is done before d has passed.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -2,8 +2,8 @@
 //
 // # Guarantees
 //
-// The caller keeps a record that says whether the mirror is in sync. Only a mirror that is in sync may take the place
-// of the files.
+// The caller keeps a record that says whether the mirror is in sync. Only a mirror that is in sync may replace the
+// files.
 //
 //   - While the record may say "in sync", a change succeeds only if the mirror has it, and a flush succeeds only if the
 //     data is durable on the mirror.
@@ -14,7 +14,7 @@
 //   - Once a tracked mirror has been in sync, a repair copies only the blocks that were written since. Any other
 //     difference is corruption of one copy. Nothing tells which, so both are kept and the caller is told.
 //
-// # What it may not know
+// # Out of scope
 //
 // The package does not know what the files hold, where the record is, or who may connect.
 package volumemirror

@@ -33,7 +33,7 @@ type Set struct {
 	equal    bool       // the mirror at link was compared in full
 	trusted  bool       // the record may say "in sync"
 	refused  error      // why the record could not be changed
-	retry    time.Time  // when changing the record is tried again
+	retry    time.Time  // when changing the record is retried
 	frame    peer.Message
 	unsynced int  // bytes that Sync has sent since its last flush
 	diverged bool // the last Sync has left differences that no change explains
@@ -69,7 +69,7 @@ func (s *Set) Put(ctx context.Context, name string, data []byte) error {
 	return s.change(ctx, request{op: opPut, name: name, data: data})
 }
 
-// Remove removes a file, durably. It is no error if there is none.
+// Remove removes a file, durably. It is not an error if there is none.
 func (s *Set) Remove(ctx context.Context, name string) error {
 	return s.change(ctx, request{op: opRemove, name: name})
 }
@@ -89,7 +89,7 @@ func (s *Set) InSync() bool {
 	return s.equal
 }
 
-// Close waits for the change that is under way, and makes all others fail. The record stays as it is.
+// Close waits for the change that is under way, and makes all others fail. The record is left unchanged.
 func (s *Set) Close() {
 	s.closed.Store(true)
 	s.mu.Lock()

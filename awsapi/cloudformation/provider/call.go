@@ -58,7 +58,7 @@ type job struct {
 
 	given, old object // the properties after resource.derive; old is of Previous, or of no properties
 	described  object // the result of describe, until a call changes something
-	response   any    // of a typed resource: what described was made from
+	response   any    // for a typed resource, the response from which described was built
 	result     any
 	items      any // {item} or {items}
 }
@@ -73,11 +73,11 @@ func (j *job) fail(format string, args ...any) {
 }
 
 const (
-	// readyTime is how long a resource may take to become ready, or to go.
+	// readyTime is how long a resource may take to become ready, or to be deleted.
 	readyTime = time.Hour
-	// inUseTime is how long a deletion waits for the users of a resource to go.
+	// inUseTime is how long a deletion waits for the users of a resource to release it.
 	inUseTime = 5 * time.Minute
-	// retryTime is how long a call waits for a resource on which the template has forgotten to depend.
+	// retryTime is how long a call waits for a resource when the template is missing a dependency on it.
 	retryTime = 10 * time.Second
 )
 
@@ -89,8 +89,8 @@ func (j *job) wait(what string) {
 	j.err = cmp.Or(j.err, stack.ErrPending)
 }
 
-// try calls f, and reports whether it has failed with a code that contains one of some words. That error is dropped.
-// The word NotFound stands for all such codes.
+// try calls f, and reports whether it has failed with a code that contains one of the given words. That error is
+// dropped. The word NotFound stands for all such codes.
 func (j *job) try(codes string, f func()) bool {
 	if j.err != nil {
 		return false
@@ -104,7 +104,7 @@ func (j *job) try(codes string, f func()) bool {
 	return failed
 }
 
-// retry calls f. If f fails with one of some codes within a time, the step becomes pending.
+// retry calls f. If f fails with one of the given codes within a time, the step becomes pending.
 func (j *job) retry(codes string, within time.Duration, f func()) {
 	if j.Elapsed > within {
 		codes = ""
@@ -182,7 +182,7 @@ func (j *job) variable(name string, scope object) any {
 	return scope[name]
 }
 
-// changed reports whether the step changes one of some properties.
+// changed reports whether the step changes one of the given properties.
 func (j *job) changed(names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return !template.Equal(j.old[name], j.given[name]) })
 }
@@ -195,7 +195,7 @@ func (j *job) do(lines ...string) any {
 	return j.result
 }
 
-// with makes a call with a value as {item}. Values must never be made part of the call's text.
+// with performs a call with a value bound to {item}. Values must never be interpolated into the call's text.
 func (j *job) with(item any, line string) any {
 	j.items = item
 	return j.do(line)
@@ -247,7 +247,7 @@ func (j *job) itemsOf(c call) (items []any) {
 	return items
 }
 
-// members returns the members of a call's request.
+// members returns the request parameters of a call.
 func (j *job) members(c call) object {
 	m, in := j.provider.models()[c.service], object{}
 	for _, member := range c.members {

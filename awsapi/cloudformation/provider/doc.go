@@ -23,7 +23,7 @@
 //	},
 //
 // A call is an action, perhaps after a service and a colon, and then words. Later words replace earlier ones, and a
-// word without a value is left out. Values are converted to the types of the request (model.go).
+// word without a value is omitted. Values are converted to the types of the request (model.go).
 //
 //	A.B=TEXT     sets a member; the text may have expressions in braces
 //	A.B          short for A.B={B}; A.B|1 is short for A.B={B|1}
@@ -41,7 +41,7 @@
 //	ignore=E,F   errors whose codes contain E or F count as success; with retry=E,F the step waits for a moment
 //
 // An expression is a path, and perhaps a bar and a default. A path goes through all items of lists. Its part A=B keeps
-// the items whose member A is B, and its part 0 keeps the first. A path begins with a property or with a variable:
+// the items whose field A is B, and its part 0 keeps the first. A path begins with a property or with a variable:
 //
 //	id, 1, 2, 3, 4   the physical id, and its parts between bars
 //	basename         the end of the id, after all colons and slashes

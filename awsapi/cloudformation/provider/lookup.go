@@ -53,7 +53,7 @@ func (p *Provider) Lookup(ctx context.Context, who iam.Principal, function strin
 	return v, j.err
 }
 
-// parameterTypes has the call that describes a value of a type of parameters, or all without an item.
+// parameterTypes holds the call that describes a value of a type of parameters, or all without an item.
 var parameterTypes = map[string]struct{ call, member string }{
 	"AWS::EC2::AvailabilityZone::Name":   {"ec2:DescribeAvailabilityZones ZoneNames={item} > AvailabilityZones", "ZoneName"},
 	"AWS::EC2::Image::Id":                {"ec2:DescribeImages ImageIds={item} > Images", "ImageId"},
@@ -140,7 +140,7 @@ func (j *job) secret(reference string) any {
 
 var amazonBucket = regexp.MustCompile(`^(.+)\.s3(\.dualstack)?([.-][a-z0-9-]+)?\.amazonaws\.com(\.cn)?$`)
 
-// objectAt returns the object of this server that a URL names. A host that names no bucket is not looked at, because
+// objectAt returns the object of this server that a URL names. The host is ignored unless it names a bucket, because
 // the server does not know all names of its endpoint.
 func objectAt(u *url.URL, domains []string) (bucket, key string) {
 	host, path := strings.ToLower(u.Hostname()), strings.TrimPrefix(u.Path, "/")
@@ -158,7 +158,8 @@ func objectAt(u *url.URL, domains []string) (bucket, key string) {
 	if bucket != "" && !slices.Contains(domains, host) {
 		return bucket, path
 	}
-	bucket, key, _ = strings.Cut(strings.TrimPrefix(path, "services/objectstorage/"), "/") // of Eucalyptus
+	// for compatibility with Eucalyptus
+	bucket, key, _ = strings.Cut(strings.TrimPrefix(path, "services/objectstorage/"), "/")
 	return bucket, key
 }
 

@@ -23,7 +23,7 @@ func allAttributes(attributes string) (line string) {
 	return line
 }
 
-// deriveFIFO gives a generated name the ending that a FIFO queue or topic needs.
+// deriveFIFO appends the .fifo suffix to the generated name of a FIFO queue or topic.
 func deriveFIFO(flag string) func(*job, object) {
 	return func(j *job, p object) {
 		if !isSet(p[flag]) {
@@ -101,7 +101,8 @@ func messagingTypes() resources {
 			service: "sns", view: "Arn={id} -Endpoint " + ofSubscriptions, hints: "Region",
 			unique: "{TopicArn}|{Protocol}|{Endpoint}", replaceIf: inPlace("Region"),
 			locate: func(j *job) (found any) {
-				j.try("AuthorizationError", func() { found = confirmed(j.do(subscription)) }) // of another account
+				// the topic may belong to another account
+				j.try("AuthorizationError", func() { found = confirmed(j.do(subscription)) })
 				return found
 			},
 			create: calls{"Subscribe * ReturnSubscriptionArn=true" + allAttributes(ofSubscriptions) +

@@ -29,9 +29,9 @@ type rollout struct {
 	Old    []string // instances to replace
 	Known  []string // instances that the update does not wait for, or no longer
 	Judged int      // new instances
-	Failed int      // those of them without a signal of success
+	Failed int      // how many of them sent no success signal
 
-	// of the present batch
+	// of the current batch
 	Grow    int           // the desired capacity to set
 	Batch   []string      // instances to terminate
 	Awaited []string      // new instances, once they are in service
@@ -40,7 +40,7 @@ type rollout struct {
 	Begun, Simulated bool
 }
 
-// remnants are what a rollback needs of the update before it.
+// remnants holds the state that a rollback needs from the preceding update.
 type remnants struct {
 	Launch    string   // the hash of the launch properties before the update
 	Former    []string // the instances before the update
@@ -53,7 +53,7 @@ type remnants struct {
 type roller struct {
 	*job
 	rollout
-	policy any // AutoScalingRollingUpdate; in a rollback that of the former template, as at AWS
+	policy any // AutoScalingRollingUpdate; in a rollback that of the previous template, as in AWS
 }
 
 // updateGroup applies the UpdatePolicy. settle updates the group itself, and reports whether that is done.
@@ -127,7 +127,7 @@ func launchHash(properties object) string {
 
 func (r *roller) relaunches() bool { return r.changed(words(launchProperties)...) }
 
-// plan notes the instances and the processes before anything changes.
+// plan records the instances and the processes before anything changes.
 func (r *roller) plan() {
 	ids := texts(get(r.members(), "InstanceId"))
 	least, most := number(get(r.policy, "MinInstancesInService")), number(r.given["MaxSize"])
@@ -195,7 +195,7 @@ func outdated(member, group any) bool {
 func (r *roller) batchSize() int { return max(1, number(get(r.policy, "MaxBatchSize"))) }
 func (r *roller) desired() int   { return number(r.now()["DesiredCapacity"]) }
 
-// roll makes the changes of the present batch, waits for its instances, and plans the next batch.
+// roll makes the changes of the current batch, waits for its instances, and plans the next batch.
 func (r *roller) roll() {
 	r.Since = min(r.Since, r.Elapsed) // after a restart
 	r.changeMembers()
@@ -338,7 +338,7 @@ func (r *roller) planBatch(old []any) {
 	r.Since = r.Elapsed
 }
 
-// finish takes back what the update has changed for its own sake.
+// finish reverts the temporary changes that the update made.
 func (r *roller) finish() {
 	if r.Desired != nil {
 		r.setCapacity(r.usualCapacity())

@@ -10,7 +10,7 @@ import (
 	ec2 "github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// ruleProperties are those of an inline rule, and of a rule that is a resource of its own.
+// ruleProperties holds the properties of an inline or standalone security group rule.
 type ruleProperties struct {
 	GroupID, GroupName                                                         string
 	IPProtocol, CidrIP, CidrIPv6, Description                                  string
@@ -268,7 +268,7 @@ func createIngressRule(j *job, p *ruleProperties) (id string) {
 	return ""
 }
 
-// findDefaultRule notes the group's default rule. As at AWS, the group loses it to the first egress rule.
+// findDefaultRule records the group's default rule. As in AWS, the group loses it to the first egress rule.
 func findDefaultRule(j *job) {
 	for _, r := range findRules(j, where("group-id", desired[ruleProperties](j).GroupID)) {
 		if describedRule(r) == defaultRules()[0] && len(r.Tags) == 0 {

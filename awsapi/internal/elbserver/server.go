@@ -26,7 +26,7 @@ const HostedZone = "Z00000000AUREOLE"
 type API struct {
 	Version string
 	Paths   []string // see awshttp.Route
-	Names   []string // of all actions of the model, sorted
+	Names   []string // names of all actions of the model, sorted
 	Actions map[string]Action
 	// TagAction is the Action of an awshttp.Tagging.
 	TagAction func(awshttp.TagChange) (string, any)
@@ -36,8 +36,8 @@ type API struct {
 type Call struct {
 	*queryserver.Request
 	*balancer.Tx
-	// Resource is what the parameter LoadBalancerArn, ListenerArn, RuleArn, TargetGroupArn or LoadBalancerName names.
-	// It is the zero value if the request has none of them, and for CreateLoadBalancer.
+	// Resource is the resource that the parameter LoadBalancerArn, ListenerArn, RuleArn, TargetGroupArn or
+	// LoadBalancerName names. It is the zero value if the request has none of them, and for CreateLoadBalancer.
 	Resource balancer.Resource
 	Preset   preset.Values
 	// AfterCommit, if the action sets it, completes the result.
@@ -72,7 +72,7 @@ func New(cfg awshttp.Config, balancers *balancer.Service, api API) (*queryserver
 	})
 }
 
-// dropEmpty removes the request's own members if they are empty. Terraform sends some in place of absent ones.
+// dropEmpty removes empty top-level parameters. Terraform sends some instead of omitting them.
 func dropEmpty(name, value string) (string, string) {
 	if value == "" && !strings.Contains(name, ".") && name != "PolicyNames" {
 		return "", ""
@@ -94,7 +94,7 @@ func Do[In query.Decodable, Out queryserver.Result](find func(*Call, In) error, 
 		})
 }
 
-// Describe is like Do for an action that only reads. As at AWS, policies have no resource for such an action.
+// Describe is like Do for an action that only reads. As in AWS, policies have no resource for such an action.
 //
 //go:noinline
 func Describe[In query.Decodable, Out queryserver.Result](f func(*Call, In, Out) error) Action {

@@ -17,7 +17,7 @@ import (
 type call struct {
 	route     *Route
 	request   *http.Request
-	account   string         // of the caller on the endpoint; empty on the socket
+	account   string         // account of the caller on the endpoint; empty on the socket
 	who       *iam.Principal // nil on the socket
 	input     any            // the decoded body
 	unaudited bool           // the call only reads, or reports progress
@@ -54,7 +54,7 @@ func (c *call) Members() map[string]any {
 	return members
 }
 
-// membersOf returns the members of a value's JSON form. A value that is no object becomes the member "value".
+// membersOf returns the members of a value's JSON form. A value that is not an object becomes the member "value".
 func membersOf(v any) map[string]any {
 	text, _ := json.Marshal(v) // a value that cannot be encoded has no members
 	d := json.NewDecoder(bytes.NewReader(text))

@@ -50,7 +50,7 @@ func (h *handler) routes() http.Handler {
 // isStatus reports whether a path is for the state of the server, which is needed most when there is no majority.
 func isStatus(path string) bool { return path == prefix+"cluster" || path == prefix+"status" }
 
-// perform calls the function of a route that is no stream.
+// perform calls the function of a route that is not a stream.
 func (h *handler) perform(c *call) (any, error) {
 	if err := c.route.checkQuery(c.request.URL.Query()); err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func withCauses(err error) string {
 	case e.Err == nil:
 		return e.Msg
 	case strings.Contains(strings.ToLower(e.Err.Error()), strings.ToLower(strings.TrimSuffix(e.Msg, "."))):
-		return withCauses(e.Err) // which repeats the message
+		return withCauses(e.Err) // this repeats the message
 	}
 	return e.Msg + ": " + e.Err.Error()
 }

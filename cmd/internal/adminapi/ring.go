@@ -21,18 +21,18 @@ type Ring struct {
 	Version    uint64  `json:"version"`
 	Partitions int     `json:"partitions"`
 	Replicas   int     `json:"replicas"` // the configured number
-	Width      int     `json:"width"`    // replicas per partition that the present devices allow
+	Width      int     `json:"width"`    // replicas per partition that the current devices allow
 	Quorum     int     `json:"quorum"`
 	Balance    float64 `json:"balance"` // largest deviation of a device from its share, in percent
 	// partitions whose replicas are not spread as widely as possible, in percent
 	Dispersion      float64  `json:"dispersion"`
 	Overload        float64  `json:"overload"`      // how much more than its weight a device may get
 	PendingMoves    int      `json:"pendingMoves"`  // replicas that later steps still have to move
-	PendingReplicas int64    `json:"pendingCopies"` // blobs to copy; -1 until this version of the ring was checked
+	PendingReplicas int64    `json:"pendingCopies"` // blobs to copy; -1 until this ring version was checked
 	Devices         []Device `json:"devices"`
 
 	Redundancy cluster.Redundancy `json:"redundancy"`
-	Forecast   repair.Forecast    `json:"forecast,omitzero"` // of the change that was just made
+	Forecast   repair.Forecast    `json:"forecast,omitzero"` // forecast of the change that was just made
 	Capacity   blobpool.Capacity  `json:"capacity"`
 }
 
@@ -52,7 +52,7 @@ type Device struct {
 	Removable  bool    `json:"removable"`         // it is draining and empty, or failed
 	Warning    string  `json:"warning,omitempty"` // about a device that was just added
 
-	Forecast repair.Forecast `json:"forecast,omitzero"` // of the change that was just made
+	Forecast repair.Forecast `json:"forecast,omitzero"` // forecast of the change that was just made
 
 	blobpool.Space
 	Verified time.Time `json:"verified,omitzero"` // end of its last complete scrub
@@ -65,7 +65,7 @@ type NewDevice struct {
 	Weight float64 `json:"weight,omitempty"` // 0 means the size of the file system
 }
 
-// Change is a change of the ring.
+// Change is a ring change.
 type Change struct {
 	// add, drain, fail, activate, weight, remove, code, replicas, pause or resume; "" plans the pending steps
 	Verb   string     `json:"verb"`
@@ -168,7 +168,8 @@ func (h *handler) addDevice(r *http.Request) (any, error) {
 	return d, err
 }
 
-// Replacement names a lost disk by its device or, if ID is 0, by its path. With both, Path is that of the new disk.
+// Replacement identifies a lost disk by its device or, if ID is 0, by its path. With both, Path is that of the new
+// disk.
 type Replacement struct {
 	ID   uint16 `json:"id,omitempty"`
 	Path string `json:"path,omitempty"`

@@ -31,7 +31,7 @@ type guestCommand struct {
 	*program
 	options  remote.Options
 	wait     time.Duration
-	duration time.Duration // of a tunnel
+	duration time.Duration // duration of a tunnel
 	instance string
 	client   *remote.Client
 }
@@ -189,7 +189,7 @@ func (g *guestCommand) relay(ctx context.Context, stream *remote.Stream, withEsc
 	out := &activeWriter{Writer: g.out, active: make(chan struct{}, 1)}
 	ended, inputEnded := make(chan error, 1), make(chan struct{})
 	go func() { ended <- stream.CopyTo(out) }()
-	go func() { // ends with the program, because nothing interrupts a read of standard input
+	go func() { // ends with the process, because nothing interrupts a read of standard input
 		defer close(inputEnded)
 		for buf := make([]byte, 32<<10); ; {
 			n, err := g.in.Read(buf)

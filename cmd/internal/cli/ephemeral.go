@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
 )
 
-// ephemeralPrefix begins the names of the temporary directories of ephemeral servers.
+// ephemeralPrefix is the prefix of the names of the temporary directories of ephemeral servers.
 const ephemeralPrefix = "aureole-ephemeral-"
 
 func (p *program) exec() *cobra.Command {
@@ -165,7 +165,7 @@ func ephemeralDir(parent string) (dir string, remove func() error, err error) {
 			continue
 		}
 		if remove, err := lockDir(filepath.Join(parent, e.Name())); err == nil {
-			_ = remove() // the next start tries again
+			_ = remove() // the next start retries
 		}
 	}
 	if dir, err = os.MkdirTemp(parent, ephemeralPrefix); err != nil {
@@ -199,7 +199,7 @@ func lockDir(dir string) (remove func() error, err error) {
 	}, nil
 }
 
-// commandError is the failure of the command of "aureole exec". Its status becomes that of the program.
+// commandError is the failure of the command of "aureole exec". Its status becomes that of the process.
 type commandError struct {
 	status int
 	err    error // why the command did not start, or nil

@@ -63,7 +63,7 @@ func codeText(r cluster.Redundancy) string {
 	return r.Code
 }
 
-// toleranceText says how many nodes, or disks of a single server, may fail without a loss of data.
+// toleranceText describes how many nodes, or disks of a single server, may fail without a loss of data.
 func toleranceText(failures int) string {
 	if failures < 0 {
 		return "some data cannot be read"
@@ -102,7 +102,7 @@ func redundancyText(r cluster.Redundancy) (redundancy, repair string) {
 
 // printRedundancy prints lines of a label, a separator and a text.
 func printRedundancy(w io.Writer, r cluster.Redundancy, separator string) {
-	if r.Coding == "" { // an older program
+	if r.Coding == "" { // an older release
 		return
 	}
 	redundancy, repair := redundancyText(r)

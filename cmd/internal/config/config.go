@@ -41,7 +41,7 @@ const externalInlineLimit = 512
 type Config struct {
 	Machine Machine
 
-	Data        []string // data directories; each has a device, and the first also has the store
+	Data        []string // data directories; each has a device, and the first also has the metadata store
 	Remember    bool     // the first data directory remembers how it was served; see LoadServed
 	Listen      string   // host:port of the API
 	AdminListen string   // host:port of health and metrics; "off" for none
@@ -57,19 +57,19 @@ type Config struct {
 	TrustedProxies  []string // address ranges of proxies whose X-Forwarded-For and X-Forwarded-Proto are believed
 
 	Replicas       int      // replicas of each large object; 0 means min(3, devices)
-	ErasureCode    string   // of a new region; see datadir.DevicesConfig.Coding
+	ErasureCode    string   // erasure code of a new region; see datadir.DevicesConfig.Coding
 	Region         string   // the region that the server reports
 	RegionListen   string   // host:port for the calls of a paired region; "" for none
 	StrictRegion   bool     // refuse signatures for other regions
 	SigV4Only      bool     // refuse signatures of version 2
 	RemoteAdmin    bool     // serve the operator's actions of the admin API on the endpoint
-	S3Dialect      string   // whose behaviour S3 follows where servers differ: aws or ceph
+	S3Dialect      string   // S dialect whose behaviour S3 follows where servers differ: aws or ceph
 	Zones          int      // number of availability zones: REGIONa, REGIONb, …
 	Domains        []string // domains for virtual-host addressing: BUCKET.NAME
 	WebsiteDomains []string // domains for websites: BUCKET.NAME
 	WebsiteListen  string   // host:port of a listener for websites only; "" for none
 	Hypervisor     string   // off, libvirt or test
-	// HypervisorGiven says that Hypervisor is the operator's choice and not the default.
+	// HypervisorGiven indicates that Hypervisor is the operator's choice and not the default.
 	HypervisorGiven bool
 
 	RemoteJoinTokens bool // with RemoteAdmin, also make join tokens on the endpoint
@@ -86,16 +86,16 @@ type Config struct {
 	PublicDomain    string   // domain of their names; empty if each address is its own name, or "off"
 	DNSListen       string   // host:port of a name server for that domain; "" for none
 
-	DNSNames         []string // of the name servers, for the NS records of hosted zones
+	DNSNames         []string // DNS names of the name servers, for the NS records of hosted zones
 	WebsiteAddresses []string // for alias records that lead to websites
 	GuestEndpoint    string   // whether guests reach the endpoint in their VPC: on, off, or its host name there
 	HostConnections  int      // size of the tables of tracked connections; 0 means the kernel's
 	ShareWarmImages  bool     // instances of other accounts start from the saved memory of a warm image too
 	StoreReplicas    int      // 1 or 3; 0 keeps the last choice
-	StoreDirs        []string // have the store instead of Data
+	StoreDirs        []string // have the metadata store instead of Data
 
 	Join            string   // token of the cluster to join
-	ComputeOnly     bool     // join without a replica of the store and without devices
+	ComputeOnly     bool     // join without a replica of the metadata store and without devices
 	ClusterAddress  string   // host:port for other nodes
 	ClusterPeers    []string // host:port at which other nodes are looked for after they have moved
 	NodeName        string
@@ -115,20 +115,20 @@ type Config struct {
 	EncryptOverlay bool          // packets of instances are encrypted between hosts
 	InstanceDir    string        // for disks and cached images; "" means a directory in the first data directory
 	InstanceTypes  string        // file with instance types in addition to the built-in ones
-	VCPUOvercommit float64       // vCPUs that instances may have, per processor of the host
+	VCPUOvercommit float64       // vCPUs that instances may have, per CPU of the host
 	HostMemory     int64         // memory for instances in bytes; 0 means the host's, less a reserve
 	Quotas         []string      // other quotas per account, NAME=NUMBER
 	TerminatedFor  time.Duration // how long terminated instances stay visible
 	RoleRotation   time.Duration // interval after which an instance gets new credentials
 
-	CPUModel             string // that guests see; "" means the host's own processor
+	CPUModel             string // CPU model that guests see; "" means the host's own CPU
 	MachineType          string // the board of guests; "" means the emulator's newest
 	NestedVirtualization bool   // owners may ask for it
 
 	OIDCPlainHTTP   bool     // identity providers on other hosts may be reached without TLS
 	EgressAddresses []string // ranges that tenants may make the server connect to, besides public addresses
 
-	PublicURL string // of the endpoint, for links in notifications
+	PublicURL string // public URL of the endpoint, for links in notifications
 	Mail      topic.Mail
 
 	TLSCert       string   // PEM file with the certificate chain
@@ -155,7 +155,7 @@ type Config struct {
 
 	InlineLimit     int64         // larger objects are written to the devices
 	MemoryLimit     int64         // soft limit of the Go heap in bytes, or AutoMemoryLimit; 0 means none
-	CacheSize       int64         // for the store's block cache and memtables
+	CacheSize       int64         // for the metadata store's block cache and memtables
 	ShutdownTimeout time.Duration // how long running requests may take when the server stops
 
 	DeleteGrace time.Duration // how long the blobs of deleted objects stay for requests that still read them
@@ -164,8 +164,8 @@ type Config struct {
 	DeviceTimeout time.Duration // how long a device may be unreachable or broken before its replicas are created again
 	DiskTimeout   time.Duration // after which a call to the disk of a device is given up
 	ScrubInterval time.Duration // from the end of a device's scrub to the beginning of the next
-	ScrubRate     int64         // bytes per second and device; 0 is no limit
-	RepairRate    int64         // bytes per second; 0 is no limit
+	ScrubRate     int64         // bytes per second and device; 0 means no limit
+	RepairRate    int64         // bytes per second; 0 means no limit
 	RepairShare   int           // percent of the time in which this node repairs while there are clients
 
 	DefaultOwnership  string // for new buckets: BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// hostName matches a DNS name in lower case whose last label begins with a letter, so that it is no address.
+// hostName matches a DNS name in lower case whose last label begins with a letter, so that it is not an address.
 var hostName = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 // maxDomain leaves space in a name of 253 bytes for the label ec2-255-255-255-255.
@@ -44,7 +44,7 @@ func (c *Config) NameServers() []string {
 // AddressesOfWebsites returns the addresses at which clients reach the listener of websites, if they are known.
 func (c *Config) AddressesOfWebsites() (all []netip.Addr) {
 	for _, text := range c.WebsiteAddresses {
-		a, _ := netip.ParseAddr(text) // Validate refuses the zero address
+		a, _ := netip.ParseAddr(text) // Validate rejects the zero address
 		all = append(all, a.Unmap().WithZone(""))
 	}
 	if at, err := netip.ParseAddrPort(c.WebsiteListen); all == nil && err == nil && !at.Addr().IsUnspecified() {

@@ -23,9 +23,9 @@ type Release struct {
 	Owner, Alias string
 	ImageName    string // with * for the build
 	RootName     string
-	SizeGiB      int // of the root volume; 0 means the size of the disk
+	SizeGiB      int // size of the root volume; 0 means the size of the disk
 	BootMode     string
-	Parameters   []string // of Systems Manager
+	Parameters   []string // parameters of Systems Manager
 
 	directory string // below Base
 	file      string // the image, with * for the build if the name has one
@@ -65,7 +65,7 @@ func Find(name string) (Release, bool) {
 	return Release{}, false
 }
 
-// IsPublisher reports whether an account id is that of a well-known publisher of images on AWS.
+// IsPublisher reports whether an account id belongs to a well-known publisher of images on AWS.
 func IsPublisher(id string) bool {
 	const amazonLinux, redHat, suse, marketplace = "137112412989", "309956199498", "013907871322", "679593333241"
 	return slices.Contains([]string{amazonLinux, redHat, suse, marketplace}, id) ||

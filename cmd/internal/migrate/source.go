@@ -47,11 +47,11 @@ type IdentitySource interface {
 
 // Errors that sources wrap. Any other error skips a version at once.
 var (
-	ErrTransient = errors.New("the source has failed") // the version is tried again
+	ErrTransient = errors.New("the source has failed") // the version is retried
 	ErrChanged   = errors.New("changed or deleted during the run; run the migration again")
 )
 
-// Bucket names a bucket.
+// Bucket identifies a bucket.
 type Bucket struct {
 	Name       string // in the target
 	SourceName string // in the source, if that name differs; the report then says so
@@ -59,12 +59,12 @@ type Bucket struct {
 
 // Settings are the settings of a bucket.
 type Settings struct {
-	// Documents has the bodies of S3's PUT requests by subresource: versioning, object-lock, encryption,
+	// Documents holds the bodies of S3's PUT requests by subresource: versioning, object-lock, encryption,
 	// ownershipControls, publicAccessBlock, policy, cors, lifecycle, tagging and website. Any other name is reported as
-	// skipped. A nil document is a setting that could not be read, which stays as it is in the target. Before
-	// List returns, List may still change the document lifecycle.
+	// skipped. A nil document is a setting that could not be read, which is left unchanged in the target. Before List
+	// returns, List may still change the document lifecycle.
 	Documents    map[string][]byte
-	QuotaBytes   int64 // 0 is no limit
+	QuotaBytes   int64 // 0 means no limit
 	QuotaObjects int64
 }
 
@@ -72,7 +72,7 @@ type Settings struct {
 type Key struct {
 	Name     string
 	Versions []Version // newest first
-	// Err says why some or all versions are missing. The report has the error, and the target keeps its versions.
+	// Err explains why some or all versions are missing. The report has the error, and the target keeps its versions.
 	Err error
 }
 
@@ -82,7 +82,7 @@ type Version struct {
 	Modified time.Time
 	Marker   bool
 	Size     int64 // for the progress; Object.Size counts
-	// Open reads the version, with Object.Body only if body is true. Open may be called several times, also after List
+	// Open reads the version, with Object.Body only if body is true. Open may be called several times, even after List
 	// has returned, but never for a delete marker.
 	Open func(ctx context.Context, body bool) (*Object, error)
 }
@@ -91,16 +91,16 @@ type Version struct {
 type Object struct {
 	Size int64
 	ETag string // without quotes; "" takes the MD5
-	// Header has the headers of S3's response to GetObject, with canonical names: Content-Type and the like,
+	// Header holds the headers of S3's response to GetObject, with canonical names: Content-Type and the like,
 	// X-Amz-Meta-*, X-Amz-Checksum-*, X-Amz-Object-Lock-*, X-Amz-Storage-Class and X-Amz-Server-Side-Encryption. Others
 	// are ignored.
 	Header http.Header
 	Tags   map[string]string
-	Parts  []Part // of a multipart upload; needed only with Body
-	// OpaqueETag says that ETag need not be what S3 computes from Body and Parts. Otherwise a mismatch skips the
+	Parts  []Part // parts of a multipart upload; needed only with Body
+	// OpaqueETag indicates that ETag need not be what S3 computes from Body and Parts. Otherwise a mismatch skips the
 	// version.
 	OpaqueETag bool
-	// Verified says that reading Body fails unless its bytes match checksums of the source.
+	// Verified indicates that reading Body fails unless its bytes match checksums of the source.
 	Verified bool
 	Notes    []string // for the report: how the copy differs; the same with and without Body
 	Body     io.ReadCloser
@@ -118,7 +118,7 @@ type Identities struct {
 	Groups   map[string][]string // names of policies by group
 	Users    []User
 	Skipped  []string // names of users whose permissions cannot be translated
-	// Partial says that something could not be read, so that nothing counts as deleted.
+	// Partial indicates that something could not be read, so that nothing counts as deleted.
 	Partial bool
 }
 

@@ -26,7 +26,7 @@ type events struct {
 	rows   *records.Store
 	log    *slog.Logger
 	since  int64             // changes before this time are no news
-	states map[string]string // by row: the last states of at most maxRemembered snapshots
+	states map[string]string // keyed by row: the last states of at most maxRemembered snapshots
 	forgot bool              // states lacks some snapshots
 
 	// The last states of the instances that were written lately, by row. Of any other instance, only a change from the
@@ -102,8 +102,8 @@ func (e *events) apply(_ context.Context, commit kv.Event) error {
 	return nil
 }
 
-// put logs the state in a row if it is new. A row that cannot be decoded is reported by those who need it.
-// mayBeOld says that the row need not have changed since the log began.
+// put logs the state in a row if it is new. A row that cannot be decoded is reported by those who need it. mayBeOld
+// indicates that the row need not have changed since the log began.
 func (e *events) put(row, value []byte, mayBeOld bool) {
 	isNews := func(state string, changed int64) bool {
 		before, known := e.states[string(row)]

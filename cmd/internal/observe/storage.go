@@ -57,7 +57,7 @@ func counter(name, help string, labels ...string) value {
 	return value{prometheus.NewDesc("aureole_"+name, help, labels, nil), prometheus.CounterValue}
 }
 
-// storage collects the metrics of the store, the devices and the repair.
+// storage collects the metrics of the metadata store, the devices and the repair.
 type storage struct {
 	src    Sources
 	conns  value
@@ -67,7 +67,7 @@ type storage struct {
 	ring   []ringMetric
 	repair []repairMetric
 
-	report struct { // cached for a version of the ring, because it is expensive
+	report struct { // cached for a ring version, because it is expensive
 		sync.Mutex
 		version uint64
 		of      ring.Report

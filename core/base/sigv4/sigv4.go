@@ -20,7 +20,7 @@
 //   - Nothing of the Request is kept: strings in Verified are copies, those in Auth alias the Request.
 //   - A Verifier is safe for concurrent use; its memory is bounded by Config.
 //
-// # What it does not do
+// # Out of scope
 //
 // The package opens no socket, reads no body and knows no user. The reader of the body must check it against the signed
 // hash ([Verified.PayloadHash]), and the issuer of a session token ([Auth.SecurityToken]) must check the token. In
@@ -64,7 +64,8 @@ const (
 // Field is one header field as it was sent. A repeated header is several fields.
 type Field struct{ Name, Value string }
 
-// Request is what a signature covers. Its strings may alias a buffer that is reused after the call.
+// Request holds the parts of a request that a signature covers. Its strings may alias a buffer that is reused after the
+// call.
 type Request struct {
 	Method  string
 	RawPath string  // as sent: undecoded, uncleaned, without the query
@@ -124,7 +125,7 @@ var schemeNames = [...]string{
 	"anonymous", "v4-header", "v4-presigned", "v4-post", "v2-header", "v2-presigned", "v2-post", "v2-query",
 }
 
-// String names the scheme, for logs and metrics.
+// String returns the name of the scheme, for logs and metrics.
 func (s Scheme) String() string {
 	if int(s) < len(schemeNames) {
 		return schemeNames[s]
@@ -181,25 +182,25 @@ func New(cfg Config) (*Verifier, error) {
 	return v, nil
 }
 
-// Auth is what a request claims about its signature, checked for form and time but not yet verified.
-// Its strings alias the Request.
+// Auth is a request's parsed signature information, checked for form and time but not yet verified. Its strings alias
+// the Request.
 type Auth struct {
 	Scheme        Scheme
 	AccessKeyID   string
 	SecurityToken string // the session token that came with temporary credentials, else empty
-	Region        string // of the V4 scope
-	Service       string // of the V4 scope
+	Region        string // region of the V4 scope
+	Service       string // service of the V4 scope
 
-	date          string    // of the V4 scope: 20130524
+	date          string    // date of the V4 scope: 20130524
 	timestamp     string    // 20130524T000000Z
 	time          time.Time // the same, or V2's Date
 	expires       time.Time // when a presigned request expires
 	signedHeaders string    // host;x-amz-date
 	signature     string    // as sent
-	payloadHash   string    // what the canonical request contains
+	payloadHash   string    // as it appears in the canonical request
 	bodyHash      string    // how the body is to be read; see Verified.PayloadHash
 	policy        string    // the base64 policy of a POST
-	hash          hashName  // of a V2Query signature
+	hash          hashName  // hash of a V2Query signature
 }
 
 // Signed reports whether the request carries a signature at all.
@@ -213,8 +214,8 @@ type Verified struct {
 	Presigned   bool // by URL
 	Region      string
 	Service     string
-	Date        string    // of the scope: 20130524
-	Timestamp   string    // of the request: 20130524T000000Z; part of every chunk's string to sign
+	Date        string    // date of the scope: 20130524
+	Timestamp   string    // timestamp of the request: 20130524T000000Z; part of every chunk's string to sign
 	Time        time.Time // when it was signed; zero for V2Presigned
 	Expires     time.Time // when a presigned URL expires, else zero
 	// SignedHeaders is the list as sent: host;x-amz-date. Empty for V2.
@@ -222,8 +223,8 @@ type Verified struct {
 	// SigningKey and SeedSignature start the chain of signatures of a streamed body.
 	SigningKey    [32]byte
 	SeedSignature string // hex; base64 for V2
-	// PayloadHash says how the body must be read: a hex SHA-256 or one of the constants above.
-	// UnsignedPayload for V2 and for presigned URLs that do not say otherwise.
+	// PayloadHash describes how the body must be read: a hex SHA-256 or one of the constants above. UnsignedPayload for
+	// V2 and for presigned URLs that do not say otherwise.
 	PayloadHash string
 }
 

@@ -12,13 +12,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/backup"
 )
 
-// Policy says when backups are made, verified and removed.
+// Policy describes when backups are made, verified and removed.
 type Policy struct {
 	Every       time.Duration `json:"every"`
 	At          time.Duration `json:"at"`   // the time of day in UTC from which the periods are counted
 	Keep        int           `json:"keep"` // number of complete backups
 	VerifyEvery time.Duration `json:"verifyEvery"`
-	Rate        int64         `json:"rate"` // bytes that are read in a second; 0 is no limit
+	Rate        int64         `json:"rate"` // bytes that are read in a second; 0 means no limit
 }
 
 const (

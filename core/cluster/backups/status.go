@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Status is what a server knows about its backups.
+// Status is the backup status of a server.
 type Status struct {
 	Last     *Backup   `json:"last"`     // the last complete backup, scheduled or not; nil if there is none
 	Schedule *Schedule `json:"schedule"` // nil if there is none
@@ -17,7 +17,7 @@ type Status struct {
 // Backup describes a complete backup.
 type Backup struct {
 	ID    string    `json:"id"`
-	Time  time.Time `json:"time"` // of its snapshot
+	Time  time.Time `json:"time"` // time of its snapshot
 	Place string    `json:"place"`
 	// OldestEpoch is the result of that function for the backup destination, or 0.
 	OldestEpoch int64 `json:"oldestEpoch,omitempty"`
@@ -32,7 +32,7 @@ func (s *Service) Status(ctx context.Context) (Status, error) {
 	return st.Status, nil
 }
 
-// Record notes that a backup is complete.
+// Record records that a backup is complete.
 func (s *Service) Record(ctx context.Context, b Backup) error {
 	if b.ID == "" || b.Place == "" || b.Time.IsZero() {
 		return errs.New(errs.Invalid, "", "a backup must have an ID, a time and a destination")
@@ -43,8 +43,8 @@ func (s *Service) Record(ctx context.Context, b Backup) error {
 	return update(ctx, s.cfg.Store, func(st *state) { st.Last = &b })
 }
 
-// Problems returns what is wrong with the scheduled backups or is left to do after a restore, each with its remedy.
-// Having no schedule is no problem.
+// Problems returns problems with scheduled backups and outstanding steps after a restore, each with its remedy. Having
+// no schedule is not a problem.
 func (s *Service) Problems(ctx context.Context) ([]string, error) {
 	status, err := s.Status(ctx)
 	if err != nil {

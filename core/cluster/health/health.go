@@ -21,7 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Observation is what one server has just seen.
+// Observation is one server's current view of the cluster.
 type Observation struct {
 	Self string // id of the server
 	Process
@@ -33,7 +33,7 @@ type Observation struct {
 	Roster       *membership.Roster // nil on a single server
 	HostsUnasked bool               // compute-only nodes were not asked for reports
 	Unreachable  []string           // ids of the nodes that do not respond to pings
-	Reports      map[string]Report  // by id; of this server and, after a survey, of the nodes that have responded
+	Reports      map[string]Report  // keyed by id; of this server and, after a survey, of the nodes that have responded
 
 	Ring    *ring.Ring // nil while the server starts
 	Devices []blobpool.DeviceUsage
@@ -44,9 +44,9 @@ type Observation struct {
 	Blobs  *Blobs // nil unless the replicas of blobs were counted since the last change or failure
 }
 
-// Records is what the metadata store says about the instances of all accounts, and about backups.
+// Records holds the instance and backup problems recorded in the metadata store.
 type Records struct {
-	Instances  []string // what is wrong with the first instances that have a problem
+	Instances  []string // problems of the first few affected instances
 	Unreadable string   // why that is not known
 	Backups    []string // what is wrong with the scheduled backups, each with its remedy
 }
@@ -55,20 +55,20 @@ type Records struct {
 type Process struct {
 	Starting, AgentStarting, Stopping bool
 
-	Warnings []string // of parts that only this server knows, each with its remedy
+	Warnings []string // warnings from this server's local components, each with its remedy
 }
 
-// Report is what a node says about itself. The JSON names are on the wire between nodes of different versions.
+// Report is a node's own health report. The JSON names are part of the wire format between nodes of different versions.
 type Report struct {
-	Failure      string   `json:"failure,omitempty"`      // of its store
+	Failure      string   `json:"failure,omitempty"`      // failure of its store
 	Full         bool     `json:"full,omitempty"`         // its store refuses writes for lack of space
-	DamagedFiles int      `json:"damagedFiles,omitempty"` // of its store
+	DamagedFiles int      `json:"damagedFiles,omitempty"` // damaged files of its store
 	Unreachable  []string `json:"unreachable,omitempty"`  // ids of the nodes that do not respond to it
 	AuditFailure string   `json:"auditFailure,omitempty"` // why its last audit log delivery failed
 
 	Copies Copies       `json:"copies,omitzero"`
 	Index  index.Status `json:"index,omitzero"`
-	Clock  clock.Status `json:"clock,omitzero"` // of a compute-only node, only Wall
+	Clock  clock.Status `json:"clock,omitzero"` // a compute-only node sets only Wall
 
 	Symptoms []Symptom `json:"symptoms,omitempty"`
 
@@ -81,7 +81,7 @@ type Report struct {
 	// HeldOrphans is the number of orphaned blobs that the node keeps until the operator decides about them.
 	HeldOrphans int64 `json:"heldOrphans,omitempty"`
 
-	// What its last scrub has found.
+	// Results of the node's last scrub.
 	DifferingShards int64 `json:"differingShards,omitempty"`
 	LostBodies      int64 `json:"lostBodies,omitempty"`
 	Unrepairable    int64 `json:"unrepairable,omitempty"` // damaged replicas without a good one
@@ -95,7 +95,7 @@ const Outdated = "started from an older copy of its directory; it does not vote 
 type Blobs struct {
 	Pending int64 // replicas that are missing or misplaced
 	Short   int64 // blobs that lack a replica or a fragment
-	Fewest  int   // failure domains whose loss takes the least redundant blob; 0 if an older program has counted
+	Fewest  int   // failure domains whose loss takes the least redundant blob; 0 if an older release has counted
 }
 
 // Tolerates returns the number of failure domains whose loss every blob survives, given that number for blobs that are
@@ -129,7 +129,7 @@ const (
 	KindBackup      Kind = "backup"       // a scheduled backup has failed, is overdue or is damaged
 	KindClock       Kind = "clock"        // the clock is untrusted, so expiration is paused
 	KindIndex       Kind = "index"        // a node cannot use the external index
-	KindRequests    Kind = "requests"     // requests fail or hang by the server's fault
+	KindRequests    Kind = "requests"     // requests fail or hang with an internal error
 	KindJob         Kind = "job"          // background work keeps failing
 	KindQueue       Kind = "queue"        // the oldest entry of a queue ages
 	KindInstance    Kind = "instance"     // an instance is harmed by its host or its volumes
@@ -149,7 +149,7 @@ func Kinds() []Kind {
 type Problem struct {
 	Kind    Kind   `json:"kind"`
 	What    string `json:"what"`
-	Fix     string `json:"fix,omitempty"`     // what to do; empty if What says that, or if the process only needs time
+	Fix     string `json:"fix,omitempty"`     // the remedy; empty if What already states it, or if waiting is enough
 	Unready bool   `json:"unready,omitempty"` // a load balancer must not use the server that has observed it
 }
 
@@ -167,7 +167,7 @@ type Verdict struct {
 	// Tolerates is how many more nodes can fail, in the worst case, while all data stays readable and writable.
 	Tolerates int
 	Summary   string            // one or two sentences for the operator
-	Nodes     map[string]string // by id, in a few words, why a node cannot be relied on; only for such nodes
+	Nodes     map[string]string // keyed by id, in a few words, why a node cannot be relied on; only for such nodes
 	Exposed   int               // partitions whose replicas the ring puts on one node
 }
 
@@ -235,7 +235,7 @@ func (a *assessment) add(kind Kind, fix, format string, args ...any) {
 	a.Problems = append(a.Problems, Problem{Kind: kind, What: fmt.Sprintf(format, args...), Fix: fix})
 }
 
-// unready makes the last problem a reason why the server is not ready, if is is true.
+// unready marks the last problem as blocking readiness, if its argument is true.
 func (a *assessment) unready(is bool) { a.Problems[len(a.Problems)-1].Unready = is }
 
 func (a *assessment) has(kinds ...Kind) bool {
@@ -249,7 +249,7 @@ func (a *assessment) name(id string) string {
 	return id
 }
 
-// process judges what concerns only the server that observes.
+// process checks for problems that are local to the observing server.
 func (a *assessment) process() {
 	for _, state := range []struct {
 		is   bool

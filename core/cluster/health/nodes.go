@@ -13,7 +13,7 @@ import (
 // NodeUnreachable is the value in Verdict.Nodes for a node that does not respond.
 const NodeUnreachable = "unreachable"
 
-// replicas sums up the replicas of all shards on one node.
+// replicas aggregates the replicas of all shards on one node.
 type replicas struct {
 	states                 map[replicated.ReplicaState]int
 	outdated               bool
@@ -190,7 +190,7 @@ func (a *assessment) unsoundStores() int {
 }
 
 // shards returns the number of further nodes without which every shard keeps a majority. Votes move by themselves, so
-// the number must hold for the present voters and for the wanted voters.
+// the number must hold for the current voters and for the wanted voters.
 func (a *assessment) shards() (spare int) {
 	spare = math.MaxInt
 	electing := 0

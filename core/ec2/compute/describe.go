@@ -14,10 +14,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Each calls f with the instances of an account and their tags, in the order of their ids, beginning after the id
-// after, until f returns false. Terminated instances are included as long as they are visible. All instances come from
-// one snapshot, and Each reads no more rows than f is called for. When f gets an instance, reads of the network include
-// the instance's last change. f must not change the instance or the tags: they are shared.
+// Each calls f with the instances of an account and their tags, sorted by id, beginning after the id after, until f
+// returns false. Terminated instances are included as long as they are visible. All instances come from one snapshot,
+// and Each reads no more rows than f is called for. When f gets an instance, reads of the network include the
+// instance's last change. f must not change the instance or the tags: they are shared.
 func (s *Service) Each(ctx context.Context, account, after string, f func(*records.Instance, tags.Set) bool) error {
 	err := s.store.View(ctx, func(v kv.View) (err error) {
 		tagged := tags.NewCursor(v, account)
@@ -86,7 +86,7 @@ func (s *Service) listed(ctx context.Context, key, value []byte, rev kv.Index) (
 	return s.store.DecodeInstance(key, value, rev)
 }
 
-// Instances returns all instances of an account. Like those of Each, they are shared and must not be changed.
+// Instances returns all instances of an account. As with Each, they are shared and must not be changed.
 func (s *Service) Instances(ctx context.Context, account string) ([]*records.Instance, error) {
 	var all []*records.Instance
 	err := s.Each(ctx, account, "", func(i *records.Instance, _ tags.Set) bool {
@@ -109,7 +109,7 @@ func (s *Service) Instance(ctx context.Context, account, id string) (*records.In
 	return i, controlstore.Failed("compute.Instance", err)
 }
 
-// Console is what an instance wrote to its serial console.
+// Console is an instance's serial console output.
 type Console struct {
 	Output []byte
 	Time   time.Time // time of the last output

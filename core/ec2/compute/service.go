@@ -14,14 +14,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Records    *records.Store
 	VolumeKeys *volumekey.Service
 	Sealer     *iam.Sealer // for user data
 	// Types returns the instance type of that name.
 	Types func(name string) (InstanceType, bool)
-	// Nested lets owners ask for nested virtualization.
+	// Nested allows users to request nested virtualization.
 	Nested bool
 	// Keys finds a key pair of an account in the view of the transaction. Its error is returned to the client.
 	Keys func(v kv.View, account, name string) (KeyPair, error)
@@ -42,9 +42,9 @@ type Service struct {
 	keys  *volumekey.Service
 }
 
-// Open returns a Service. The error is kv.ErrOlderVersion for records that this program cannot use.
+// Open returns a Service. The error is kv.ErrOlderVersion for records that this binary cannot use.
 func Open(ctx context.Context, c Config) (*Service, error) {
-	if !c.Records.HasShare() { // a host relies on the nodes with the store
+	if !c.Records.HasShare() { // a host relies on the storage nodes
 		if err := c.Records.IndexOnce(ctx); err != nil {
 			return nil, err
 		}

@@ -40,12 +40,12 @@ func (s *Service) Volume(ctx context.Context, account, id string) (*records.Volu
 // VolumeDescription is a volume and its attachments.
 type VolumeDescription struct {
 	*records.Volume
-	Disks map[string]*records.Disk // by instance
+	Disks map[string]*records.Disk // keyed by instance
 	Tags  tags.Set
 }
 
-// EachVolume calls f with the selected volumes of an account and their tags, in the order of their ids, until f returns
-// false. All volumes come from one snapshot. f must not change the disks: they are shared.
+// EachVolume calls f with the selected volumes of an account and their tags, sorted by id, until f returns false. All
+// volumes come from one snapshot. f must not change the disks: they are shared.
 func (s *Service) EachVolume(
 	ctx context.Context, sel records.Selection, f func(*VolumeDescription, tags.Set) bool,
 ) error {

@@ -8,11 +8,11 @@
 //     [IdleTimeout], and at the end of its duration.
 //   - On each node, an account and an instance have a limited number of sessions.
 //
-// # Needs
+// # Dependencies
 //
 // The records of instances, and a way to call their hosts. Nothing is stored.
 //
-// # What it may not know
+// # Out of scope
 //
 // Policies, and the protocol of the client.
 package connect
@@ -50,7 +50,7 @@ type Guest struct {
 	Boot                    uint32
 }
 
-// GuestOf returns the present run of an instance, or an error if the instance is not running.
+// GuestOf returns the current run of an instance, or an error if the instance is not running.
 func GuestOf(i *records.Instance) (Guest, error) {
 	if i.State != records.Running {
 		e := errs.New(errs.Conflict, NotRunning, "The instance '%s' is %s, not running.", i.ID, i.State)
@@ -60,7 +60,7 @@ func GuestOf(i *records.Instance) (Guest, error) {
 	return Guest{i.Account, i.ID, i.Host, i.Boot}, nil
 }
 
-// SerialConsole stands for the serial console where a TCP port is expected.
+// SerialConsole represents the serial console where a TCP port is expected.
 const SerialConsole uint16 = 0
 
 // Key is a public key with which a user may log in. It is also a message between nodes.
@@ -76,7 +76,7 @@ type Hosts interface {
 	// Connect opens a port or the SerialConsole. ctx must last as long as the stream, whose Close interrupts Read and
 	// Write.
 	Connect(ctx context.Context, g Guest, port uint16) (io.ReadWriteCloser, error)
-	// AddKey has the metadata service offer a key for a short time.
+	// AddKey publishes an SSH public key to a guest through the instance metadata service for a short time.
 	AddKey(ctx context.Context, g Guest, k Key) error
 }
 
@@ -97,7 +97,7 @@ func (s *Service) Instance(ctx context.Context, account, id string) (*records.In
 	return s.instances.Instance(ctx, account, id)
 }
 
-// SendKey has the metadata service of a running instance offer a key for a short time.
+// SendKey publishes an SSH public key through a running instance's metadata service for a short time.
 func (s *Service) SendKey(ctx context.Context, i *records.Instance, k Key) error {
 	g, err := GuestOf(i)
 	if err != nil {

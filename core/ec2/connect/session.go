@@ -14,7 +14,7 @@ import (
 // checkEvery is the interval at which a session looks at its instance, its permission and its idle time.
 const checkEvery = 3 * time.Second
 
-// Reason says why a session has ended, in words for the user.
+// Reason explains why a session has ended, in words for the user.
 type Reason string
 
 // The reasons why a session ends.
@@ -35,7 +35,7 @@ type Request struct {
 	Guest    Guest
 	Port     uint16 // or SerialConsole
 	Duration time.Duration
-	// Authorize is called again and again during the session. An error of kind Denied ends the session.
+	// Authorize is called repeatedly during the session. An error of kind Denied ends the session.
 	Authorize func(context.Context) error
 }
 
@@ -77,7 +77,7 @@ func (s *Session) Relay(ctx context.Context, client Client) Summary {
 	ended := make(chan Reason, 2)
 	var copying sync.WaitGroup
 	copying.Go(func() {
-		// If the guest takes no more, the other direction still delivers what the guest has sent, and ends the session.
+		// If the guest stops reading, the other direction still delivers what the guest has sent, and ends the session.
 		if transfer(s.guest, client, &s.toGuest) {
 			_, _ = io.Copy(io.Discard, client)
 		}
@@ -94,7 +94,7 @@ func (s *Session) Relay(ctx context.Context, client Client) Summary {
 		}
 	})
 	reason := s.watch(ctx, ended)
-	client.End(reason) // first, so that a client that is slow to end still counts for the limits
+	client.End(reason) // first, so that a client that is slow to end still counts toward the limits
 	_ = s.guest.Close()
 	copying.Wait()
 	return Summary{reason, s.toGuest.Load(), s.fromGuest.Load()}

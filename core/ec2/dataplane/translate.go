@@ -1,7 +1,7 @@
 // Package dataplane converts the records of a VPC to the rules and routes that netfw gives to the kernel.
 //
-// It guarantees that hosts, and whoever explains what hosts do, work from the same rules. It needs the desired state
-// from core/ec2/network. It may not know the metadata store or the kernel.
+// It guarantees that hosts and reachability analysis work from the same rules. It needs the desired state from
+// core/ec2/network. It must not depend on the metadata store or the kernel.
 package dataplane
 
 import (
@@ -24,7 +24,7 @@ type Plan struct {
 	Desired network.DesiredVPC // without Remote
 	Network netfw.Network
 
-	remote []network.InterfaceVersion // of Network.Remote
+	remote []network.InterfaceVersion // versions of Network.Remote
 }
 
 // Matches reports whether the plan was made from the same records as d.
@@ -110,7 +110,7 @@ func (p *Plan) addInterfaces(nets *network.Service, old *Plan) {
 }
 
 // addRemote adds the interfaces on other hosts. Those that are on this host too are migrating, and their packets go to
-// the host that the store names.
+// the host that the metadata store names.
 func (p *Plan) addRemote(nets *network.Service, old *Plan) {
 	n, all := &p.Network, p.Desired.Remote
 	p.Desired.Remote, p.remote, n.Remote = nil, old.remote, old.Network.Remote
@@ -159,7 +159,7 @@ func (p *Plan) addPeerings(nets *network.Service, old *Plan) {
 			p.Network.Peerings = append(p.Network.Peerings, old.Network.Peerings[k])
 			continue
 		}
-		var named *network.VPC // nil leaves out the public names
+		var named *network.VPC // nil omits the public names
 		if d.Peer.ID == d.Peering.VPC && d.Peering.ResolveDNS || d.Peer.ID != d.Peering.VPC &&
 			d.Peering.PeerResolveDNS {
 			named = d.Peer
@@ -212,8 +212,8 @@ func (p *Plan) findGroup(id string) (int, bool) {
 	})
 }
 
-// addNamedGroups adds the groups that some rules name and that the plan lacks, and returns them. Such a group has no
-// member on this host.
+// addNamedGroups adds the groups that the given rules refer to and that the plan lacks, and returns them. Such a group
+// has no member on this host.
 func (p *Plan) addNamedGroups(d *network.Delta, rules []network.Rule) (added []netfw.Group) {
 	for _, r := range rules {
 		k, found := p.findGroup(r.Group)
@@ -230,7 +230,7 @@ func (p *Plan) addNamedGroups(d *network.Delta, rules []network.Rule) (added []n
 	return added
 }
 
-// Update takes the parts of a Delta that the plan uses into the plan, and returns them for netfw.
+// Update applies the relevant parts of a Delta to the plan, and returns them for netfw.
 func (p *Plan) Update(d *network.Delta) netfw.Delta {
 	out := netfw.Delta{ACLs: map[string]netfw.ACL{}, Routes: map[string]netfw.RouteTable{}}
 	var rules []network.Rule

@@ -8,11 +8,11 @@
 //   - A resource that does not exist, or belongs to another account, has no keys and causes no error. So a caller
 //     without permission does not learn what exists.
 //
-// # Needs
+// # Dependencies
 //
 // IAM, and the services that own the resources.
 //
-// # What it may not know
+// # Out of scope
 //
 // Any protocol, and which resources an action affects: its caller lists them.
 package ec2policy
@@ -32,7 +32,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// Config holds what an Authorizer needs.
+// Config holds the dependencies and settings of an Authorizer.
 type Config struct {
 	Region    string
 	IAM       *iam.Service
@@ -44,7 +44,7 @@ type Config struct {
 	Snapshots *snapshot.Service
 }
 
-// Authorizer decides actions on EC2's resources. It is safe for concurrent use.
+// Authorizer authorizes actions on EC2 resources. It is safe for concurrent use.
 type Authorizer struct{ cfg Config }
 
 // New returns an Authorizer.
@@ -54,7 +54,7 @@ func New(cfg Config) *Authorizer { return &Authorizer{cfg} }
 type Caller struct {
 	iam.Principal
 	Keys   Keys
-	Action string // of the request, such as "CreateFleet"; empty in background work
+	Action string // action of the request, such as "CreateFleet"; empty in background work
 }
 
 // Author returns the caller in the form that is stored.
@@ -90,8 +90,8 @@ type Resource struct {
 	Tags []tags.Tag
 	// RequestTags are the tags that the request puts on the resource or removes from it.
 	RequestTags []tags.Tag
-	// DenyOnly says that the resource needs no Allow. Earlier releases did not authorize it, so working policies may
-	// not name it.
+	// DenyOnly indicates that the resource needs no Allow. Earlier releases did not authorize it, so working policies
+	// may not name it.
 	DenyOnly bool
 }
 
@@ -112,7 +112,7 @@ func (a *Authorizer) ARN(account, resourceType, id string) string {
 	return arn.Format("ec2", a.cfg.Region, account, resourceType+"/"+id)
 }
 
-// policyARN is like ARN, but leaves out the account of images and snapshots, because they can be shared.
+// policyARN is like ARN, but omits the account of images and snapshots, because they can be shared.
 func (a *Authorizer) policyARN(account, resourceType, id string) string {
 	if resourceType == "image" || resourceType == "snapshot" {
 		account = ""
@@ -178,8 +178,8 @@ func (a *Authorizer) AuthorizeTagging(ctx context.Context, c Caller, action stri
 	return nil
 }
 
-// AuthorizeBlocks returns a [Denial] unless the caller may read the blocks of an image's snapshots through the direct
-// APIs of EBS. With onlyExplicit, the lack of an Allow is no reason to refuse.
+// AuthorizeBlocks returns a [Denial] unless the caller may read the blocks of an image's snapshots through the EBS
+// direct APIs. With onlyExplicit, only an explicit Deny fails the check.
 func (a *Authorizer) AuthorizeBlocks(ctx context.Context, c Caller, imageID string, onlyExplicit bool) error {
 	img, err := a.cfg.Images.Image(ctx, c.AccountID, imageID)
 	if err != nil {

@@ -18,20 +18,20 @@ import (
 
 const (
 	rowPrefix = "fleet.f"
-	// maxConfiguration limits the configurations that one request stores, in bytes of JSON: those of one fleet, and
-	// maxCreated those of all its fleets.
+	// maxConfiguration limits the JSON size of one fleet's configurations. maxCreated limits the total for all fleets
+	// of one request.
 	maxConfiguration = 256 << 10
 	maxCreated       = 4 << 20
 )
 
 var (
-	// The kind of its id says which quota a fleet counts for.
+	// A fleet's ID prefix determines which quota it counts toward.
 	fleets = table.Table[stored]{
 		Prefix: rowPrefix, EC2Tags: func(r *stored) *tags.Set { return &r.Tags },
 		Secrets:   func(r *stored) []*[]byte { return []*[]byte{&r.Sealed} },
 		Authority: fleetAuthority,
 	}
-	fleetQuota = quota.Define(quota.Spec{ // of the types request and maintain
+	fleetQuota = quota.Define(quota.Spec{ // fleet quota of the types request and maintain
 		Name: "fleets", Default: 1000, Reason: "MaxSpotFleetRequestCountExceeded", Counter: "fleet.c*fleets",
 	})
 	spotQuota = quota.Define(quota.Spec{
@@ -58,7 +58,7 @@ type stored struct {
 	Sealed []byte // the configuration; its context is the key of the row
 }
 
-// get returns a fleet with its tags, or an error of the kind errs.NotFound.
+// get returns a fleet with its tags, or an error of kind errs.NotFound.
 func (s *Service) get(v kv.View, account, id string) (*Fleet, error) {
 	r, revision, err := fleets.Read(v, account, id)
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Store   kv.Store
 	Tables  table.Store
@@ -33,7 +33,7 @@ type Config struct {
 	Launch  *launch.Service
 }
 
-// Service keeps the fleets of all accounts. It is safe for concurrent use.
+// Service manages the fleets of all accounts. It is safe for concurrent use.
 type Service struct{ cfg Config }
 
 // NewService returns a Service. Its fleets launch instances only while [Service.Run] runs.
@@ -41,13 +41,13 @@ func NewService(cfg Config) *Service {
 	return &Service{cfg}
 }
 
-// Request asks for new fleets.
+// Request is a request to create fleets.
 type Request struct {
 	Spec
 	Caller ec2policy.Caller
 	Token  idempotency.Token
 	Kind   ids.Kind // ids.Fleet, ids.SpotFleet or ids.SpotRequest
-	Count  int      // of equal fleets; at least 1
+	Count  int      // number of equal fleets; at least 1
 	Tags   tags.Set
 }
 
@@ -91,7 +91,7 @@ func (spec *Spec) checkPeriod() error {
 	return nil
 }
 
-// check makes a dry run of each launch that a fleet may try.
+// check performs a dry run of each launch that a fleet may try.
 func (s *Service) check(ctx context.Context, caller ec2policy.Caller, spec *Spec) error {
 	if spec.ReplaceUnhealthy && !spec.Maintain {
 		return records.InvalidCombinationf("ReplaceUnhealthyInstances needs a fleet of the type maintain.")
@@ -133,8 +133,8 @@ func (s *Service) Modify(
 	})
 }
 
-// Cancel ends fleets, all or none. With terminate, the same commit terminates their instances, which the caller must be
-// allowed to do. A fleet that has ended can be cancelled again.
+// Cancel cancels fleets atomically. With terminate, the same commit terminates their instances, which the caller must
+// be allowed to do. A fleet that has ended can be cancelled again.
 func (s *Service) Cancel(ctx context.Context, caller ec2policy.Caller, terminate bool, list ...string) error {
 	list = slices.Compact(slices.Sorted(slices.Values(list)))
 	return s.change(ctx, caller.AccountID, list, func(tx *records.Tx, f *Fleet) error {
@@ -154,7 +154,7 @@ func (s *Service) Cancel(ctx context.Context, caller ec2policy.Caller, terminate
 	})
 }
 
-// Get returns a fleet, or an error of the kind errs.NotFound. id must be well-formed.
+// Get returns a fleet, or an error of kind errs.NotFound. id must be well-formed.
 func (s *Service) Get(ctx context.Context, account, id string) (f *Fleet, _ error) {
 	err := controlstore.View(ctx, s.cfg.Store, "fleet.Get", func(v kv.View) (err error) {
 		f, err = s.get(v, account, id)
@@ -163,8 +163,8 @@ func (s *Service) Get(ctx context.Context, account, id string) (f *Fleet, _ erro
 	return f, err
 }
 
-// Each calls yield with an account's fleets of one kind in the order of their IDs, beginning after the ID after, until
-// yield returns false or an error.
+// Each calls yield with an account's fleets of one kind, sorted by ID, beginning after the ID after, until yield
+// returns false or an error.
 func (s *Service) Each(
 	ctx context.Context, account string, kind ids.Kind, after string, yield func(*Fleet) (bool, error),
 ) error {

@@ -8,8 +8,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 )
 
-// pin makes a plan refer to its templates by their IDs, because whoever may delete and create templates can give a name
-// to other content. A name that the fleet had before keeps its meaning. before is nil for a new fleet.
+// pin makes a plan refer to its templates by their IDs, because a user could otherwise delete a template and recreate
+// it with other content under the same name. A name that the fleet had before keeps its meaning. before is nil for a
+// new fleet.
 func (s *Service) pin(ctx context.Context, account string, plan *launch.Plan, before *Fleet) error {
 	plan.Templates = slices.Clone(plan.Templates)
 	for n := range plan.Templates {
@@ -28,7 +29,7 @@ func (s *Service) pin(ctx context.Context, account string, plan *launch.Plan, be
 	return nil
 }
 
-// templates returns the templates of the plan. An older program has stored the template of a persistent Spot request
+// templates returns the templates of the plan. An older release has stored the template of a persistent Spot request
 // among its parameters, and no IDs for names.
 func (f *Fleet) templates() []launch.FleetTemplate {
 	if all := f.Templates; len(all) == 1 && all[0].Specification == nil && len(all[0].Overrides) == 1 {

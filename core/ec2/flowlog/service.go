@@ -29,7 +29,7 @@ const (
 	maxText = 700
 )
 
-// BadDestination is the reason of the error for a bucket that does not exist or does not take the files.
+// BadDestination is the error reason for a bucket that does not exist or does not take the files.
 const BadDestination errs.Reason = "BadLogDestination"
 
 // Service creates flow logs and stores their files. It needs a node with the master key, and is safe for concurrent
@@ -43,7 +43,7 @@ type Service struct {
 	ToGroup func(context.Context, *File, map[string][]Line) error
 }
 
-// Create checks a request and creates its flow logs. As at AWS, if the bucket does not let the delivery service write,
+// Create checks a request and creates its flow logs. As in AWS, if the bucket does not let the delivery service write,
 // and the caller may read and write the bucket's policy, Create adds a statement to that policy.
 func (s *Service) Create(
 	ctx context.Context, who iam.Principal, spec network.FlowLogSpec, dryRun bool,
@@ -55,7 +55,7 @@ func (s *Service) Create(
 	if dryRun || !controlstore.IsDryRun(err) { // nil for a repeated client token
 		return made, err
 	}
-	if spec.Group != "" { // as at AWS, only a delivery tries the role
+	if spec.Group != "" { // as in AWS, only a delivery tries the role
 		return s.Network.CreateFlowLogs(ctx, who.AccountID, spec)
 	}
 	l := &network.FlowLog{ID: "fl-0", Account: who.AccountID, Settings: spec.FlowLogSettings}
@@ -153,7 +153,8 @@ func key(l *network.FlowLog, region string, at time.Time) string {
 // File is a compressed file of a flow log, which may have been deleted since.
 type File struct {
 	FlowLog, Account string
-	// Balancer is set instead of FlowLog for the access log of a load balancer. It is the end of the balancer's ARN.
+	// Balancer is set instead of FlowLog for the access log of a load balancer. It is the end of the load balancer's
+	// ARN.
 	Balancer    string `json:",omitempty"`
 	Bucket, Key string
 	Group, Role string `json:",omitempty"` // instead of Bucket and Key; see linePrefix

@@ -15,8 +15,8 @@ type Range struct{ Min, Max *float64 }
 func (r Range) has(x float64) bool { return opt.Or(r.Min, x) <= x && x <= opt.Or(r.Max, x) }
 
 // Requirements select types by their attributes. The fields have the names and values of EC2's InstanceRequirements.
-// The other members of that structure exclude no type: all types run on the same processors and drives, can hibernate,
-// and cost nothing.
+// The other members of that structure exclude no type: all types run on the same CPUs and drives, can hibernate, and
+// cost nothing.
 type Requirements struct {
 	VCpuCount, MemoryMiB, MemoryGiBPerVCpu, NetworkInterfaceCount, NetworkBandwidthGbps Range `json:",omitzero"`
 
@@ -55,7 +55,7 @@ func (r *Requirements) allowsSize(t *Type) bool {
 var amdFamily = regexp.MustCompile(`^[a-z]+\d+a`)
 
 func (r *Requirements) allowsKind(t *Type) bool {
-	manufacturer, generation := "intel", "current" // as the name of the type means at AWS
+	manufacturer, generation := "intel", "current" // as implied by the type's name in AWS
 	if t.Supports("arm64") {
 		manufacturer = "amazon-web-services"
 	} else if amdFamily.MatchString(t.Name) {

@@ -22,7 +22,7 @@ const (
 	ED25519 = "ed25519"
 )
 
-// Reasons of errors: EC2's error codes.
+// Error reasons: EC2's error codes.
 const (
 	NotFound      errs.Reason = "InvalidKeyPair.NotFound"
 	Duplicate     errs.Reason = "InvalidKeyPair.Duplicate"
@@ -37,7 +37,7 @@ var Quota = quota.Define(quota.Spec{
 	Message: "The maximum number of key pairs (%d) has been reached.",
 })
 
-// Declaration declares the rows of this package. They are no table, because their records are not JSON.
+// Declaration declares the rows of this package. They do not use table.Table, because their records are not JSON.
 func Declaration() table.Declaration {
 	grant := table.AuthorityRows{Prefix: rowName, Read: func(key, _ []byte) ([]table.Authority, error) {
 		name := string(key[len(rowName)+len(controlstore.AccountInKey(key)):])

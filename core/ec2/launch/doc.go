@@ -14,14 +14,14 @@
 //
 //   - Policies see the same parsed values that compute receives. So a template or a fleet allows nothing that a plain
 //     request would not, and leaving a parameter out does not get a launch past a policy.
-//   - A caller who may not launch is told so before any other error, and so does not learn what exists.
+//   - Authorization errors take precedence, so an unauthorized caller cannot learn which resources exist.
 //   - No parameter is ignored: an option that this server lacks is an error.
 //
-// # Needs
+// # Dependencies
 //
 // Launch templates, compute, the network, and package ec2policy.
 //
-// # What it may not know
+// # Out of scope
 //
 // HTTP, XML and the generated model of EC2. [Parameters] have the names of RunInstances, because launch templates are
 // stored under those names.

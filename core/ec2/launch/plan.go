@@ -23,7 +23,8 @@ const (
 	MaxCapacity = compute.MaxRun
 )
 
-// Plan says how much capacity a fleet is to have, and in which ways the fleet may launch it. Plans are stored as JSON.
+// Plan describes how much capacity a fleet is to have, and in which ways the fleet may launch it. Plans are stored as
+// JSON.
 type Plan struct {
 	Templates []FleetTemplate
 	// Common are parameters of all launches, such as tags. They override the templates.
@@ -60,7 +61,7 @@ func (l *Launch) Again() FleetTemplate {
 	return t
 }
 
-// Pin sets the ID of a template that has only a name. Unless checked is zero, Pin returns an error of the kind
+// Pin sets the ID of a template that has only a name. Unless checked is zero, Pin returns an error of kind
 // errs.NotFound if the template with that name was created after checked.
 func (s *Service) Pin(ctx context.Context, account string, t *FleetTemplate, checked time.Time) error {
 	if t.ID != "" || t.Name() == "" {
@@ -159,7 +160,7 @@ func (s *Service) Choices(ctx context.Context, who iam.Principal, plan Plan) (al
 	return all, nil
 }
 
-// countReserved gives the free slots of each open reservation to the first choice of its type whose overrides name no
+// countReserved assigns the free slots of each open reservation to the first choice of its type whose overrides name no
 // other zone.
 func (s *Service) countReserved(ctx context.Context, account string, choices []Choice) error {
 	nets, err := s.cfg.Network.Account(account)
@@ -197,7 +198,7 @@ func (s *Service) withOverrides(c Choice, p Parameters) (_ Choice, err error) {
 }
 
 // Next returns the choice to try next, and for how many instances. choices are those that have not failed, and must not
-// be empty; Next sorts them. inPool is the present capacity by Choice.Pool, and wanted is the capacity that is missing.
+// be empty; Next sorts them. inPool is the current capacity by Choice.Pool, and wanted is the capacity that is missing.
 func (t Target) Next(choices []Choice, inPool map[int]float64, wanted float64) (_ Choice, count int) {
 	slices.SortFunc(choices, func(a, b Choice) int {
 		if !t.SmallestFirst {
@@ -233,7 +234,7 @@ func (c Choice) RemoveFrom(list []Choice) []Choice {
 	return slices.DeleteFunc(list, func(other Choice) bool { return other.Pool == c.Pool })
 }
 
-// Request returns the launch of some instances in one market, whichever market the template names.
+// Request returns the launch of the given instances in one market, whichever market the template names.
 func (c Choice) Request(caller ec2policy.Caller, spot bool, minCount, maxCount int) Request {
 	p, market := Parameters{}, Parameters{}
 	maps.Copy(p, c.Overrides)

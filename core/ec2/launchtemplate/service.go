@@ -23,7 +23,7 @@ import (
 
 // Limits.
 const (
-	MaxVersions = 1000     // of a template
+	MaxVersions = 1000     // per template
 	MaxData     = 48 << 10 // bytes of a version
 )
 
@@ -43,8 +43,8 @@ var (
 	}
 )
 
-// RowPrefix begins the key of a template's row, which every change of the template or its versions writes. The account
-// follows.
+// RowPrefix is the prefix of the key of a template's row, which every change of the template or its versions writes.
+// The account follows.
 const RowPrefix = "launch.t"
 
 // Declaration declares the rows of this package.
@@ -62,7 +62,8 @@ type Template struct {
 	Last      int64    // the highest number ever given
 	Tags      tags.Set `json:"-"`
 
-	// Who has last chosen another default, and who has last made an older version the latest. Both may be nil.
+	// The principals who last changed the default version, and who last made an older version the latest. Both may be
+	// nil.
 	DefaultBy, LatestBy *iam.Author `json:",omitempty"`
 }
 
@@ -72,14 +73,14 @@ type Version struct {
 	Description string
 	Created     time.Time
 	CreatedBy   string
-	Parameters  map[string]string // of RunInstances
-	Author      *iam.Author       `json:",omitempty"` // nil if an older program has stored the version
+	Parameters  map[string]string // parameters of RunInstances
+	Author      *iam.Author       `json:",omitempty"` // nil if an older release has stored the version
 }
 
-// Ref names a template of an account by its id, or by its name if ID is empty.
+// Ref identifies a template of an account by its id, or by its name if ID is empty.
 type Ref struct{ Account, ID, Name string }
 
-// Service keeps the templates. It is safe for concurrent use.
+// Service manages the templates. It is safe for concurrent use.
 type Service struct {
 	store  table.Store
 	sealer *iam.Sealer
@@ -152,8 +153,8 @@ func (s *Service) Find(ctx context.Context, r Ref) (t Template, err error) {
 	return t, err
 }
 
-// Each calls f with the templates of an account and their tags, in the order of their ids, beginning with the id from,
-// until f returns false.
+// Each calls f with the templates of an account and their tags, sorted by id, beginning with the id from, until f
+// returns false.
 func (s *Service) Each(ctx context.Context, account, from string, f func(Template) bool) error {
 	return s.store.View(ctx, func(v kv.View) error {
 		return eachTemplate(v, account, from, func(t Template) (bool, error) { return f(t), nil })

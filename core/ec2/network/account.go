@@ -30,7 +30,7 @@ func (s *Service) Account(id string) (*Account, error) {
 	return a, nil
 }
 
-// Release lets the Service drop the account. Call it once.
+// Release allows the account to be evicted from the cache. Call it once.
 func (a *Account) Release() {
 	if a.pinned != nil {
 		a.pinned.Unpin()
@@ -127,7 +127,7 @@ func (a *Account) RouteTables() []*RouteTable {
 	return recordsOf(st.tables, a.id)
 }
 
-// DHCPOptionSets returns the sets of DHCP options.
+// DHCPOptionSets returns the DHCP option sets.
 func (a *Account) DHCPOptionSets() []*DHCPOptions {
 	st := a.rlock()
 	defer a.runlock()
@@ -183,7 +183,7 @@ func (a *Account) Peerings() []*Peering {
 	return append(recordsOf(st.peerings, a.id), pick(st.peerings, st.offeredTo.ids(a.id))...)
 }
 
-// PrefixLists returns the account's prefix lists, and then that of S3.
+// PrefixLists returns the account's prefix lists, and then the managed S3 prefix list.
 func (a *Account) PrefixLists() []*PrefixList {
 	st := a.rlock()
 	defer a.runlock()
@@ -328,8 +328,9 @@ func (a *Account) Locate(vpc string, addr netip.Addr) (zone string, _ *Interface
 	return st.locate(vpc, addr)
 }
 
-// DNSName returns the DNS name of a load balancer, or "" if there is no such balancer. Without Config.PublicDomain, no
-// name would resolve outside the VPCs, so the name of a public balancer is its first public address.
+// DNSName returns the DNS name of a load balancer, or "" if there is no such load balancer. Without
+// Config.PublicDomain, no name would resolve outside the VPCs, so the name of a public load balancer is its first
+// public address.
 func (a *Account) DNSName(balancer string) string {
 	st := a.rlock()
 	defer a.runlock()

@@ -13,8 +13,8 @@ import (
 // recordsPerCommit is the number of records that one commit for a closed account changes.
 const recordsPerCommit = 50
 
-// AccountHooks returns what the network does for a closed account. Its load balancers leave their hosts. NAT gateways
-// stay, because only the account's own guests can send through them. The instances must be removed first.
+// AccountHooks returns the network's account closure hooks. The account's load balancers are removed from their hosts.
+// NAT gateways stay, because only the account's own guests can send through them. The instances must be removed first.
 func (s *Service) AccountHooks() closure.Hooks {
 	suspend := func(on bool) closure.Step {
 		return func(ctx context.Context, account string) (bool, error) {
@@ -97,7 +97,7 @@ func (s *Service) removeAccount(ctx context.Context, account string) (done bool,
 	return true, nil
 }
 
-// removeSome deletes some records of the first kind that the account still has.
+// removeSome deletes the given records of the first kind that the account still has.
 func (tx *Tx) removeSome() {
 	st, account := tx.state(), tx.account
 	var nics []string

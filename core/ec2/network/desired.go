@@ -13,7 +13,7 @@ import (
 
 // Desired is the network that one host must have. [Service.Desired] derives it from the interfaces on that host.
 type Desired struct {
-	Index kv.Index // the commit of the store that it reflects
+	Index kv.Index // the commit of the metadata store that it reflects
 	VPCs  []DesiredVPC
 	// Unchanged lists, in no order, the further VPCs of the host, which [Service.DesiredSince] has left out.
 	Unchanged []string
@@ -31,7 +31,7 @@ type DesiredVPC struct {
 	VNI        int      // identifies the VPC between hosts; 0 without [HostView.AddRemote]
 	Remote     []Remote // the interfaces on other hosts
 	Peerings   []DesiredPeering
-	FlowLogs   []*FlowLog // that cover any of Interfaces
+	FlowLogs   []*FlowLog // flow logs that cover any of Interfaces
 
 	InterfaceEndpoint string                // the id of the oldest one that has an interface, if any
 	Endpoints         map[netip.Addr]string // the ids of all interface endpoints, by their addresses
@@ -44,7 +44,7 @@ type DesiredPeering struct {
 	// VNI identifies the packets to this side between hosts, and PeerVNI those to the other. Both are 0 without
 	// [HostView.AddRemote].
 	VNI, PeerVNI int
-	// Interfaces are those of Peer that are on any host. Host is the zero value for those on this one.
+	// Interfaces lists Peer's interfaces that are placed on a host. Host is zero for interfaces on this host.
 	Interfaces []Remote
 }
 
@@ -53,12 +53,12 @@ func (p DesiredPeering) Same(o DesiredPeering) bool {
 	return p.Peering == o.Peering && p.Peer == o.Peer && p.VNI == o.VNI && slices.Equal(p.Interfaces, o.Interfaces)
 }
 
-// DesiredSubnet is a subnet and what applies to it. A DesiredVPC has all subnets of the VPC, because every host needs
-// their ranges and routers.
+// DesiredSubnet is a subnet with its effective settings. A DesiredVPC has all subnets of the VPC, because every host
+// needs their ranges and routers.
 type DesiredSubnet struct {
 	Subnet *Subnet
 	Table  string // the id of its route table
-	// Routes are those of the subnet's route table, without the local ones. Without a route to an internet gateway, the
+	// Routes come from the subnet's route table, without the local ones. Without a route to an internet gateway, the
 	// interfaces may have public addresses, but those cannot be reached.
 	Routes []DesiredRoute
 	ACL    *ACL
@@ -70,7 +70,7 @@ type DesiredRoute struct {
 	Kind        TargetKind
 	Target      string // the id of the target; for a blackhole, of the target that is gone
 	Interface   string // for TargetInterface
-	PrefixList  string // that Destination is an entry of, if any
+	PrefixList  string // prefix list that Destination is an entry of, if any
 }
 
 // TargetKind is the kind of a route's target.
@@ -81,7 +81,7 @@ const (
 	TargetBlackhole       TargetKind = iota // the target was deleted, or detached from the VPC
 	TargetInternetGateway                   // an internet gateway that is attached to the VPC
 	TargetEgressOnlyGateway
-	TargetInterface // of a NAT gateway or of an instance
+	TargetInterface // the network interface of a NAT gateway or of an instance
 	TargetPeering
 	TargetEndpoint
 )
@@ -89,7 +89,8 @@ const (
 // DesiredGroup is a security group of an interface on this host, or one that a rule of such a group refers to.
 type DesiredGroup struct {
 	Group *Group
-	// Rules are those of the group, with a rule for each entry of a prefix list. A group of another VPC has none.
+	// Rules holds the security group's rules, with a rule for each entry of a prefix list. A group of another VPC has
+	// none.
 	Rules   []Rule
 	Members []netip.Addr // the keys of all its interfaces, also of those on other hosts; sorted
 }
@@ -180,7 +181,7 @@ func (st *state) desiredSubnets(vpc *VPC) (all []DesiredSubnet) {
 	return all
 }
 
-// desiredRoutes returns one route for each destination. As at AWS, a route of its own precedes an entry of a prefix
+// desiredRoutes returns one route for each destination. As in AWS, a route of its own precedes an entry of a prefix
 // list.
 func (st *state) desiredRoutes(t *RouteTable) []DesiredRoute {
 	all, taken := make([]DesiredRoute, 0, len(t.Routes)), make(map[netip.Prefix]bool, len(t.Routes))
@@ -295,8 +296,8 @@ func (st *state) desiredGroup(v *DesiredVPC, g *Group) DesiredGroup {
 	return DesiredGroup{g, st.desiredRules(g), st.memberAddresses(g.ID)}
 }
 
-// peeredMembers returns the members of another VPC's group, if that VPC is among the peers. It leaves out the addresses
-// that a further peer could have too, and so pass for a member.
+// peeredMembers returns the members of another VPC's group, if that VPC is among the peers. It omits the addresses that
+// another peered VPC could also use to impersonate a member.
 func (st *state) peeredMembers(peerings []DesiredPeering, g *Group) []netip.Addr {
 	if !slices.ContainsFunc(peerings, func(p DesiredPeering) bool { return p.Peer.ID == g.VPC }) {
 		return nil
@@ -328,8 +329,8 @@ func (st *state) desiredRules(g *Group) (rules []Rule) {
 	return rules
 }
 
-// AppendKeys appends the private addresses by which hosts know the interface: those of Addresses, those of IPv6, each
-// address of a delegated IPv4 prefix, and the constraint.PrefixKey of a delegated IPv6 prefix.
+// AppendKeys appends the private addresses by which hosts identify the interface: Addresses, IPv6, each address of a
+// delegated IPv4 prefix, and the constraint.PrefixKey of a delegated IPv6 prefix.
 func (n *Interface) AppendKeys(all []netip.Addr) []netip.Addr {
 	for _, a := range n.Addresses {
 		all = append(all, a.Private)

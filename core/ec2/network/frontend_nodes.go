@@ -54,14 +54,14 @@ func (f *Frontend) Reporter() (host string) {
 	return host
 }
 
-// Serves reports whether the node's host has reported that all is in force.
+// Serves reports whether the node's host has reported that all is in effect.
 func (n FrontendNode) Serves() bool { return n.Host != "" && n.ServedBy == n.Host && n.Failure == "" }
 
 // frontendTimeout is how long a new frontend may lack a host, which may still be starting, before it counts as failed.
 const frontendTimeout = 15 * time.Second
 
 // State returns ELBv2's code for the state of the load balancer (provisioning, active, active_impaired or failed), and
-// the reason for the last two. A balancer that has failed becomes active when the cause is gone.
+// the reason for the last two. A load balancer that has failed becomes active when the cause is gone.
 func (f *Frontend) State(now time.Time) (code, reason string) {
 	var hasNew, wasServed bool
 	for _, n := range f.Nodes() {
@@ -94,8 +94,8 @@ func (f *Frontend) withHosts(hosts []string) *Frontend {
 	return f.WithNodes(nodes)
 }
 
-// PlaceFrontend gives each node of a frontend to a host, or to none. It does nothing if the frontend has changed since
-// it was observed.
+// PlaceFrontend assigns each node of a frontend to a host, or to none. It does nothing if the frontend has changed
+// since it was observed.
 func (s *Service) PlaceFrontend(ctx context.Context, observed *Frontend, hosts ...string) error {
 	return s.replaceFrontend(ctx, "network.PlaceFrontend", observed, observed.withHosts(hosts))
 }

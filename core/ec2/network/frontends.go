@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// FrontendRowPrefix begins the keys of the rows of frontends. The ID of the load balancer follows.
+// FrontendRowPrefix is the key prefix of frontend rows. The ID of the load balancer follows.
 const FrontendRowPrefix = RowPrefix + string(tagFrontend)
 
 // BalancerRequester is the requester of the interfaces of load balancers.
@@ -19,8 +19,8 @@ const BalancerRequester = "amazon-elb"
 
 // FrontendSpec holds the parameters of a frontend. ID, Description and Internal cannot change.
 type FrontendSpec struct {
-	ID          string // of the balancer: app/NAME/HEX, net/NAME/HEX or classic/NAME/HEX
-	Description string // of the interfaces, such as "ELB app/NAME/HEX"
+	ID          string // ID of the load balancer: app/NAME/HEX, net/NAME/HEX or classic/NAME/HEX
+	Description string // description of the interfaces, such as "ELB app/NAME/HEX"
 	Internal    bool   // the interfaces get no public IPv4 addresses
 	Dualstack   bool   // each interface also has an IPv6 address
 	Subnets     []FrontendSubnet
@@ -31,7 +31,7 @@ type FrontendSpec struct {
 	ZoneAffinity int
 }
 
-// FrontendSubnet asks for an interface. Address and Allocation have no effect on an interface that exists.
+// FrontendSubnet requests an interface in a subnet. Address and Allocation have no effect on an interface that exists.
 type FrontendSubnet struct {
 	ID         string
 	Address    netip.Addr // the private address; invalid means any free one
@@ -121,7 +121,7 @@ func (tx *Tx) createFrontendInterface(f *Frontend, s FrontendSubnet, description
 	return nic, tx.takeAutoPublic(nic)
 }
 
-// setFrontendIPv6 gives an interface its IPv6 address, or takes the address away.
+// setFrontendIPv6 assigns or removes an interface's IPv6 address.
 func (tx *Tx) setFrontendIPv6(nic *Interface, spec FrontendSpec) error {
 	if spec.Dualstack == (len(nic.IPv6) > 0) {
 		return nil
@@ -192,9 +192,9 @@ func (s *Service) InFrontendDomain(name string) bool {
 }
 
 // ResolveFrontend returns the addresses of the load balancer with a DNS name, which is in lower case and has no final
-// dot. As at AWS, the name of an internal balancer resolves to its private addresses for everybody who knows the name.
-// A host that lacks some of the balancer's interfaces in its share gets no address. zone is that of the client, or
-// empty.
+// dot. As in AWS, the name of an internal load balancer resolves to its private addresses for everybody who knows the
+// name. A host that lacks some of the load balancer's interfaces in its share gets no address. zone is that of the
+// client, or empty.
 func (s *Service) ResolveFrontend(ctx context.Context, name, zone string) (all []netip.Addr, _ error) {
 	label, domain, _ := strings.Cut(name, ".")
 	if domain != s.conf.frontendDomain() {
@@ -220,7 +220,7 @@ func (s *Service) ResolveFrontend(ctx context.Context, name, zone string) (all [
 }
 
 // published returns the interfaces for a DNS response to a client in a zone: those that are served and not withdrawn,
-// as far as there are any.
+// if there are any.
 func (f *Frontend) published(zone string) []string {
 	var served, healthy []string
 	for k, n := range f.Nodes() {

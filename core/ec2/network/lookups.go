@@ -30,7 +30,7 @@ func (s *Service) VPCAt(a netip.Addr) (string, error) {
 	}
 	if e, err := find(s, id, func(st *state) *table[ElasticIP] { return st.elasticIPs }); err != nil {
 		return "", err
-	} else if e != nil { // of an account that is not in memory
+	} else if e != nil { // the account is not cached in memory
 		id = e.Interface
 	}
 	nic, err := s.AnyInterface(id)
@@ -49,7 +49,7 @@ func (st *state) interfaceAtPublic(address string) string {
 	return holder
 }
 
-// InterfacesAt returns the ids of the interfaces that have a private IPv4 address in one of some subnets.
+// InterfacesAt returns the ids of the interfaces that have a private IPv4 address in one of the given subnets.
 func InterfacesAt(v kv.View, subnets []*Subnet, a netip.Addr) (all []string, _ error) {
 	for _, sub := range subnets {
 		if !sub.CIDR.Contains(a) {

@@ -101,9 +101,9 @@ func (st *state) peeringVNI(p *Peering, vpc string) (own, peer int) {
 	return vnis[1], vnis[0]
 }
 
-// AddRemote adds to d what a host of a cluster needs. elsewhere returns the address of the other host that has an
-// endpoint (see [Service.DesiredFor]), and hosts the address of another host by its id. Both return the zero value if
-// there is no such host, and must not call the Service.
+// AddRemote adds information about other hosts to d. elsewhere returns the address of the other host that has an
+// endpoint (see [Service.DesiredFor]), and hosts returns the address of another host by its id. Both return the zero
+// value if there is no such host, and must not call the Service.
 func (h HostView) AddRemote(d *Desired, elsewhere func(Key) netip.Addr, hosts func(id string) netip.Addr) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -149,7 +149,7 @@ func (h HostView) AddRemote(d *Desired, elsewhere func(Key) netip.Addr, hosts fu
 		for k := range v.Peerings {
 			p := &v.Peerings[k]
 			if p.VNI, p.PeerVNI = st.peeringVNI(p.Peering, v.VPC.ID); p.VNI != 0 {
-				// An interface that moves is on two hosts. The entry of the host that the store names stays.
+				// An interface that moves is on two hosts. The entry of the host that the metadata store names stays.
 				all := append(remote(p.Peer.ID), p.Interfaces...)
 				slices.SortStableFunc(all, func(a, b Remote) int { return a.nic.compare(b.nic) })
 				p.Interfaces = slices.CompactFunc(all, func(a, b Remote) bool { return a.nic.id == b.nic.id })

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// What precedes the 16 random digits of an id.
+// ID prefixes, which precede the 16 random digits.
 const (
 	interfacePrefix  = string(ids.NetworkInterface) + "-0"
 	instancePrefix   = string(ids.Instance) + "-0"
@@ -72,7 +72,7 @@ func parseMAC(text string) (mac [6]byte, reversible bool) {
 type packed struct {
 	id, instance, attachment Key
 	rev                      kv.Index
-	created, attached        int64 // in nanoseconds since 1970
+	created, attached        int64 // in Unix nanoseconds
 	private, public          [4]byte
 	mac                      [6]byte
 	hasPublic                bool

@@ -128,7 +128,7 @@ type PeeringSpec struct {
 	Tags         tags.Set
 }
 
-// CreatePeering requests a peering. As at AWS, the peering has the state PeeringFailed if the other account has no such
+// CreatePeering requests a peering. As in AWS, the peering has the state PeeringFailed if the other account has no such
 // VPC or if two VPCs of one account overlap, and a repeated request returns the peering that is pending or active.
 func (s *Service) CreatePeering(ctx context.Context, account string, spec PeeringSpec) (p *Peering, err error) {
 	peerAccount := cmp.Or(spec.PeerAccount, account)
@@ -241,7 +241,7 @@ func (tx *Tx) checkTransition(p *Peering, to string, from ...string) error {
 	return nil
 }
 
-// offeredPeering is like visiblePeering, for what only the accepter may do.
+// offeredPeering is like visiblePeering, for actions that only the accepter may perform.
 func (tx *Tx) offeredPeering(id, verb string) (*Peering, error) {
 	p, err := tx.visiblePeering(id)
 	if err == nil && p.PeerAccount != tx.account {

@@ -13,20 +13,20 @@ import (
 // MemberTopic returns the topic (see package share) of the hosts that have an interface in a VPC.
 func MemberTopic(vpc string) string { return share.Topic("member", vpc) }
 
-// vpcTopic has what the hosts of a VPC and the hosts of its peers need.
+// vpcTopic carries the rows that the hosts of a VPC and the hosts of its peers need.
 func vpcTopic(vpc string) string { return share.Topic("vpc", vpc) }
 
 // NeighborTopic returns the topic of the hosts that exchange packets with the hosts of a VPC.
 func NeighborTopic(vpc string) string { return vpcTopic(vpc) }
 
-// AllHostsTopic has the cluster addresses of all hosts. It is for interfaces whose hosts may be outside the
+// AllHostsTopic holds the cluster addresses of all hosts. It is for interfaces whose hosts may be outside the
 // NeighborTopic of their VPC, or may get packets from any host.
 const AllHostsTopic = "hosts"
 
 // vniTopic has the VPCs and peerings that compete for a VNI, so that all hosts agree on which one gets it.
 func vniTopic(digits string) string { return share.Topic("vni", digits) }
 
-// shares says which rows a compute-only host follows: enough to derive its desired network, and to release the
+// shares describes which rows a compute-only host follows: enough to derive its desired network, and to release the
 // interfaces and addresses of its instances. instanceRow returns the key of a row whose summary has the host of an
 // instance.
 func shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules {
@@ -47,7 +47,7 @@ func shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules 
 		case tagNAT:
 			to.Add(key, vpcTopic(field("v")))
 			to.Link(share.Node(field("h")), MemberTopic(field("v")))
-		case tagFrontend: // the name of a balancer resolves in all VPCs
+		case tagFrontend: // the name of a load balancer resolves in all VPCs
 			to.Add(key, vpcTopic(field("v")), balancersTopic)
 			to.Link(share.Everybody, balancersTopic)
 			var f Frontend

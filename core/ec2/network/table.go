@@ -16,7 +16,7 @@ import (
 // table holds all records of one kind. Records are never changed, only replaced. It has few methods, because each
 // package that can reach a Service compiles them again for every kind.
 type table[T any] struct {
-	kind      ids.Kind // of the resources; empty if the records are not resources
+	kind      ids.Kind // kind of the resources; empty if the records are not resources
 	tag       byte
 	rows      map[string]versioned[T]
 	byAccount index
@@ -132,7 +132,7 @@ func (t tableRows[T]) remove(id string) {
 	}
 }
 
-// weight returns what a record counts against Config.CachedRecords, or 0 if there is no such record.
+// weight returns a record's cost against Config.CachedRecords, or 0 if there is no such record.
 func (t tableRows[T]) weight(id string) int {
 	if v := t.get(id); v != nil {
 		return 1 + any(v).(msgp.Sizer).Msgsize()/128

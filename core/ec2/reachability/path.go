@@ -1,5 +1,5 @@
-// Package reachability follows a packet through VPCs, and says where the packet ends and why. It also keeps the
-// paths and analyses of Reachability Analyzer.
+// Package reachability traces a packet through VPCs, and reports where it ends up and why. It also stores the paths and
+// analyses of Reachability Analyzer.
 //
 // It guarantees to decide by the rules and routes that core/ec2/dataplane gives to the hosts. It needs the network's
 // records. It sends no packet, and may not know the kernel or on which hosts the instances run.
@@ -26,10 +26,10 @@ type Packet struct {
 	Header
 }
 
-// End says where a packet ends.
+// End describes where a packet ends.
 type End uint8
 
-// The ends of packets.
+// The possible outcomes for a packet.
 const (
 	Dropped End = iota
 	AtInterface
@@ -47,11 +47,11 @@ type Path struct {
 	Last Hop
 	// Code is AWS's explanation code for a dropped packet.
 	Code string
-	// Partial says that a rule has dropped the packets to some of the ports.
+	// Partial indicates that a rule has dropped the packets to some of the ports.
 	Partial bool
 }
 
-// Result is the fate of a packet and of the reply to it.
+// Result is the outcome for a packet and its reply.
 type Result struct {
 	// Return is the zero value if the packet was dropped, or has ended at a guest that it was not addressed to.
 	Forward, Return Path
@@ -63,20 +63,20 @@ func (r *Result) Replied() bool { return r.Return.End != Dropped }
 
 // Hop is a component on a path.
 type Hop struct {
-	// ID is that of an interface, group, ACL, route table, gateway, peering or endpoint. It is empty for the internet.
+	// ID belongs to an interface, group, ACL, route table, gateway, peering or endpoint. It is empty for the internet.
 	ID          string `json:",omitempty"`
 	VPC, Subnet string `json:",omitempty"`
 	// Interface is the interface for which the component was applied, and Owner its instance or NAT gateway.
 	Interface, Owner string `json:",omitempty"`
 	Egress           bool   `json:",omitempty"`
-	// Header is that of the packets after the hop.
+	// Header is the packet header after the hop.
 	Header Header
 	// Groups are the security groups of which none allows the packet.
 	Groups []string `json:",omitempty"`
 	// Rule is nil for a reply, which groups do not examine.
 	Rule  *network.Rule     `json:",omitempty"`
 	Entry *network.ACLEntry `json:",omitempty"`
-	// Route has the target LocalRoute for a block of the VPC.
+	// Route holds the target LocalRoute for a block of the VPC.
 	Route *network.DesiredRoute `json:",omitempty"`
 }
 

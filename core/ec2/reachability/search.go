@@ -24,7 +24,7 @@ type search struct {
 	query             *Query
 	from, to          terminal
 	through, avoiding []string
-	home              *vpc // of the source, or of the destination if the source is a gateway
+	home              *vpc // VPC of the source, or of the destination if the source is a gateway
 	guest             Guest
 }
 
@@ -42,7 +42,7 @@ func (s *Service) newSearch(ctx context.Context, account string, q *Query) (_ *s
 	if err == nil && (x.from.kind == ids.VPCEndpoint || x.from.isGateway() && x.to.isGateway()) {
 		err = invalid("No connection can lead from %s to the destination.", q.Source)
 	}
-	running := map[string]bool{"": true} // as at AWS, an interface without an instance can be analyzed
+	running := map[string]bool{"": true} // as in AWS, an interface without an instance can be analyzed
 	for _, g := range nets.NATGateways() {
 		running[g.ID] = g.Host != "" && g.ServedBy == g.Host
 	}
@@ -154,7 +154,7 @@ func (s *search) run(ctx context.Context) (Outcome, error) {
 
 func (r *Result) hops() int { return len(r.Forward.Hops) + len(r.Return.Hops) }
 
-// attempt follows the packets between two addresses.
+// attempt traces the packets between two addresses.
 func (s *search) attempt(p Packet) Outcome {
 	r := s.follow(p)
 	if r.Forward.Partial && r.Forward.End != Dropped { // so that each hop names the rule for a port that gets through
@@ -198,7 +198,7 @@ func (s *search) passesFilters(p *Path) bool {
 		!slices.ContainsFunc(s.through, func(id string) bool { return !has(id) })
 }
 
-// warning names what a result takes for granted.
+// warning describes an assumption that a result depends on.
 func (s *search) warning(r *Result) string {
 	var all []string
 	for k, hop := range r.Forward.Hops {

@@ -27,8 +27,8 @@ type Resource struct {
 	Tags    tags.Set `json:"-"`
 }
 
-// Query is what AWS calls a network insights path: the connections that an analysis looks for. As at AWS, they
-// are of IPv4.
+// Query is what AWS calls a network insights path: the connections that an analysis looks for. As in AWS, only IPv4 is
+// supported.
 type Query struct {
 	Resource
 	// Source and Destination are ids of instances, interfaces, internet gateways or peerings. Destination may also be
@@ -63,7 +63,7 @@ type Outcome struct {
 	Warning string
 }
 
-// ServiceConfig holds what a Service needs.
+// ServiceConfig holds the dependencies and settings of a Service.
 type ServiceConfig struct {
 	Store        kv.Store
 	Quotas       *quota.Service
@@ -73,7 +73,7 @@ type ServiceConfig struct {
 	Barrier      func() netfw.Barrier // likewise; may be nil
 }
 
-// Service keeps the queries and analyses of all accounts. It is safe for concurrent use.
+// Service manages the queries and analyses of all accounts. It is safe for concurrent use.
 type Service struct {
 	Queries  Records[Query]
 	Analyses Records[Analysis]

@@ -23,7 +23,7 @@ import (
 // without the cluster. docs/reference/hosts.md has the argument why no instance runs twice.
 type guestFence interface {
 	instance.Fence
-	// extend moves the end of the lease to deadline, on the clock of fence.Now.
+	// extend extends the lease until deadline, on the clock of fence.Now.
 	extend(ctx context.Context, deadline time.Duration) error
 	// thaw continues or ends the guests that the fence has stopped.
 	thaw(ctx context.Context) error
@@ -46,11 +46,11 @@ type Fence interface {
 	Guard(ctx context.Context, vm string, check func() error) error
 	// Stopped returns the VMs whose guests the fence has stopped. The result is valid even with an error.
 	Stopped() ([]string, error)
-	// Kill ends a stopped guest before it executes anything.
+	// Kill terminates a stopped guest before it executes anything.
 	Kill(vm string)
 }
 
-// kernelFence has the kernel stop the emulators.
+// kernelFence holds the kernel stop the emulators.
 type kernelFence struct {
 	*fence.Fence
 	cfg *Config
@@ -167,7 +167,8 @@ func (k *leaseFence) thaw(ctx context.Context) error {
 	return failed
 }
 
-// frozen reports whether the fence has stopped the guest of an instance. It needs neither the store nor libvirtd.
+// frozen reports whether the fence has stopped the guest of an instance. It needs neither the metadata store nor
+// libvirtd.
 func frozen(hv hypervisor.Driver, id string) bool {
 	pid, err := hv.Process(id)
 	return err == nil && fence.Stopped(pid)

@@ -15,14 +15,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Limits far above what hosts need. Many nodes keep or receive what a host writes.
+// These limits are far above what hosts need. They exist because a host's writes are replicated to many nodes.
 const (
 	maxBatch   = 4096     // operations and conditions
 	maxText    = 64 << 10 // bytes of an error in a record
-	maxPadding = 512      // bytes that a record may have besides the fields that this program would encode
+	maxPadding = 512      // bytes that a record may have besides the fields that this binary would encode
 )
 
-// writeRule decides about the operations on the rows with a prefix. rest is the key without the prefix.
+// writeRule authorizes operations on the rows with a prefix. rest is the key without the prefix.
 type writeRule struct {
 	prefix string
 	allows func(w *write, op kv.Op, rest string) bool
@@ -101,7 +101,7 @@ func (w *write) lease(op kv.Op, host string) bool {
 	if l.Millis <= w.cfg.MaxLease.Milliseconds() {
 		return true
 	}
-	// After a restart with a shorter lease, a host renews its former lease once.
+	// After a restart with a shorter lease, a host renews its previous lease once.
 	if w.load(op.Key, &last) && l.Millis == last.Millis {
 		return true
 	}
@@ -114,7 +114,7 @@ func conflict(b *kv.Batch, n int) error {
 	return &kv.ConditionError{Cond: n, Kind: b.Conds[n].Kind, Key: b.Conds[n].Key}
 }
 
-// holds returns ok unless there is an error, which it keeps. A missing row is no error.
+// holds returns ok unless there is an error, which it keeps. A missing row is not an error.
 func (w *write) holds(ok bool, err error) bool {
 	w.err = cmp.Or(w.err, records.IgnoreNotFound(err))
 	return ok && err == nil

@@ -10,8 +10,8 @@
 //   - the data key of a volume that the calling host uses, or of a snapshot that the host reads for it;
 //   - the key for the metadata tokens of such an instance, and the signature of its identity document.
 //
-// So the secrets of access keys, the material of KMS keys and the data keys of objects stay on the nodes with the
-// store. The package trusts the records of EC2, which package hostaccess protects.
+// So the secrets of access keys, the material of KMS keys and the data keys of objects stay on the storage nodes. The
+// package trusts the EC2 records, which package hostaccess protects.
 package hostsecrets
 
 import (
@@ -90,7 +90,7 @@ type Server struct {
 	CatchUp func(context.Context) error
 }
 
-// Serve makes a node serve the calls.
+// Serve registers the call handlers on a node.
 func (s Server) Serve(n *peer.Node) {
 	secretCall().Serve(n, s.handler(s.perform))
 	signCall().Serve(n, s.handler(s.sign))
@@ -120,7 +120,7 @@ func denied() error {
 	return errs.New(errs.Denied, "", "A compute-only node may not read this secret.")
 }
 
-// sign makes the document from the instance's record, so a host cannot choose what is signed.
+// sign builds and signs the document from the instance's record, so a host cannot choose what is signed.
 func (s Server) sign(ctx context.Context, host string, r *request) (response, error) {
 	i, err := s.Instances.InstanceOn(ctx, host, r.Instance)
 	if i == nil {
@@ -177,7 +177,7 @@ func (s Server) perform(ctx context.Context, host string, r *request) (out respo
 	return out, denied()
 }
 
-// Client asks for secrets. It is safe for concurrent use.
+// Client requests secrets from a storage node. It is safe for concurrent use.
 type Client struct {
 	// Call calls the nodes that have the metadata store until one responds. It gives up in bounded time.
 	Call peer.Transport

@@ -26,7 +26,7 @@ const (
 	// DefaultCacheBytes is the default of Config.CacheBytes.
 	DefaultCacheBytes = 64 << 20
 
-	readTimeout = 30 * time.Second // of a read of the replica, with the wait for the follower
+	readTimeout = 30 * time.Second // read timeout of a read of the replica, with the wait for the follower
 )
 
 // cache guards the directory and keeps it within a bound. The directory always shows one commit of the metadata store,
@@ -140,7 +140,7 @@ func (c *cache) readAccount(ctx context.Context, d *directory, account string) (
 // drop removes an account from a directory. The caller holds the lock.
 func (c *cache) drop(d *directory, r *resident) {
 	d.drop(r)
-	c.generation.Add(1) // so that sessions let go of what was dropped
+	c.generation.Add(1) // so that sessions release the evicted entries
 	if len(d.unsaved) >= maxUnsaved/2 {
 		select {
 		case c.saveSoon <- struct{}{}:
@@ -205,7 +205,7 @@ func (d *directory) readAccount(v kv.View, account string) error {
 			return err
 		}
 	}
-	var rows []string // those whose keys do not have the account
+	var rows []string // rows whose keys do not contain the account
 	for _, r := range d.entities[scope{KindUser, account}] {
 		u := r.(*userRecord)
 		rows = append(rows, rowUsage+u.ID)

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Reasons of errors about service-linked roles.
+// Error reasons about service-linked roles.
 const (
 	UnmodifiableEntity  errs.Reason = "UnmodifiableEntity"
 	PolicyNotAttachable errs.Reason = "PolicyNotAttachable"
@@ -120,7 +120,7 @@ func (l *LinkedRoles) Delete(ctx context.Context, h Holder) (task string, err er
 
 const taskContext = "iam.deletion "
 
-// RoleOfTask returns the ARN of the role that the ID of a deletion task names. The error says that Delete has not
+// RoleOfTask returns the ARN of the role that the ID of a deletion task names. The error indicates that Delete has not
 // returned that ID to the account.
 func (l *LinkedRoles) RoleOfTask(account, task string) (arn string, err error) {
 	end := max(strings.LastIndexByte(task, '/'), 0)
@@ -142,7 +142,7 @@ func checkNotLinked(r record) error {
 	return nil
 }
 
-// checkRolePath keeps other roles from the ARNs of service-linked roles, which policies name.
+// checkRolePath prevents ordinary roles from using the ARNs of service-linked roles, which policies may refer to.
 func checkRolePath(path string) error {
 	if strings.HasPrefix(path, linkedPath) {
 		return invalidInput("Path prefix '%s' can only be used for AWS Service linked Roles", linkedPath)

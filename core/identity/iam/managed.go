@@ -15,16 +15,16 @@ import (
 // Limits of managed policies.
 const (
 	MaxPolicyVersions    = 5    // per policy
-	MaxManagedBytes      = 6144 // of a document, without white space
+	MaxManagedBytes      = 6144 // maximum size of a document, without whitespace
 	MaxPolicyDescription = 1000 // characters
 )
 
-// ManagedPolicy is a policy that can be attached to users, groups and roles. One version of it is in force.
+// ManagedPolicy is a policy that can be attached to users, groups and roles. One version of it is in effect.
 type ManagedPolicy struct {
 	Entity
 	AWS         bool // one of AWS's, which every account has
 	Description string
-	Default     string // the version that is in force
+	Default     string // the version that is in effect
 	Versions    int
 	Attached    int // number of users, groups and roles of the account that have it
 	Bounded     int // number of users and roles that have it as their boundary
@@ -34,7 +34,7 @@ type ManagedPolicy struct {
 // PolicyVersion is a version of a managed policy.
 type PolicyVersion struct {
 	ID       string // "v1"
-	Default  bool   // it is in force
+	Default  bool   // it is in effect
 	Document string // JSON, as the client sent it
 	Created  time.Time
 }
@@ -88,7 +88,7 @@ func (s *Service) ManagedPolicy(
 	return p, versions, err
 }
 
-// ListManagedPolicies returns the managed policies of an account, then those of AWS.
+// ListManagedPolicies returns an account's customer managed policies, followed by the AWS managed policies.
 func (s *Service) ListManagedPolicies(_ context.Context, account string) ([]ManagedPolicy, error) {
 	d, err := s.cache.lock(account)
 	if err != nil {
@@ -150,7 +150,8 @@ func (s *Service) CreatePolicyVersion(
 	return made, err
 }
 
-// SetDefaultPolicyVersion makes a version of a managed policy the default, which applies to all holders of the policy.
+// SetDefaultPolicyVersion makes a version of a managed policy the default, which applies wherever the policy is
+// attached.
 func (s *Service) SetDefaultPolicyVersion(ctx context.Context, account, arn, version string) error {
 	return s.changeManaged(ctx, account, arn, func(p *managedRecord) error {
 		i := p.find(version)

@@ -10,13 +10,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// InvalidMessage is the reason of the error for a message that this node did not seal. STS returns it as the error
-// code.
+// InvalidMessage is the error reason for a message that this node did not seal. STS returns it as the error code.
 const InvalidMessage errs.Reason = "InvalidAuthorizationMessageException"
 
 const (
 	messagePlace   = "authorization message"
-	maxMessage     = 10240 // of the encoded message, as in STS
+	maxMessage     = 10240 // maximum length of the encoded message, as in STS
 	maxMessageText = 64 << 10
 )
 

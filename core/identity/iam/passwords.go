@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 )
 
-// PasswordPolicyViolation is the reason of the error for a password that the account's rules do not allow.
+// PasswordPolicyViolation is the error reason for a password that the account's rules do not allow.
 const PasswordPolicyViolation errs.Reason = "PasswordPolicyViolation"
 
 // maxRemembered is the number of a user's passwords whose hashes are kept.
@@ -32,7 +32,7 @@ type LoginProfile struct {
 // Login is a change of a login profile.
 type Login struct {
 	Create        bool   // the user must have no profile yet; otherwise it must have one
-	Old           Secret // if set, it must be the present password
+	Old           Secret // if set, it must be the current password
 	Password      Secret // if empty, it is unchanged
 	ResetRequired *bool  // if nil, it is unchanged
 }
@@ -48,13 +48,14 @@ func (s *Service) SetLogin(ctx context.Context, user Holder, l Login) error {
 	return err
 }
 
-// setLogin also returns the profile as it was committed.
+// setLogin stores a login profile and returns it as committed.
 func (s *Service) setLogin(ctx context.Context, user Holder, l Login) (r *loginRecord, err error) {
 	e, err := s.Entity(ctx, user)
 	if err != nil {
 		return nil, err
 	}
-	done, err := s.hashers.take(ctx, user.Account) // or the sign-ins of others would wait for all its calls
+	// queue per account, so that one account cannot delay the sign-ins of others
+	done, err := s.hashers.take(ctx, user.Account)
 	if err != nil {
 		return nil, controlstore.Failed("iam.SetLogin", err)
 	}

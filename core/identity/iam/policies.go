@@ -22,7 +22,7 @@ type Policy struct {
 
 // Limits of inline policies.
 const (
-	MaxPolicyBytes = 20 << 10 // of all policies of one holder, without white space
+	MaxPolicyBytes = 20 << 10 // maximum size of all policies of one holder, without whitespace
 	MaxPolicyName  = 128
 )
 
@@ -32,7 +32,7 @@ func (k Kind) InlineQuota() int { return [...]int{KindUser: 2048, KindGroup: 512
 // InlineName returns how explanations name an inline policy.
 func InlineName(h Holder, name string) string { return h.Kind.String() + "_" + h.Name + "_" + name }
 
-// MalformedPolicyDocument is the reason of the error for an invalid policy document.
+// MalformedPolicyDocument is the error reason for an invalid policy document.
 const MalformedPolicyDocument errs.Reason = "MalformedPolicyDocument"
 
 func checkPolicyName(s string) error {
@@ -72,7 +72,7 @@ func MalformedDocument(err error) error {
 	return errs.New(errs.Invalid, MalformedPolicyDocument, "%s", message)
 }
 
-// compactLen returns the length of a document without white space.
+// compactLen returns the length of a document without whitespace.
 func compactLen(document []byte) int {
 	n := len(document)
 	for _, c := range document {
@@ -103,7 +103,7 @@ func (s *Service) PutPolicy(ctx context.Context, h Holder, name string, document
 	return s.PutPolicyWithin(ctx, h, name, document, MaxPolicyBytes)
 }
 
-// PutPolicyWithin is like PutPolicy, with a quota of bytes for all inline policies of the holder.
+// PutPolicyWithin is like PutPolicy, with a quota of bytes for all inline policies of the user, group or role.
 func (s *Service) PutPolicyWithin(ctx context.Context, h Holder, name string, document []byte, quota int) error {
 	tooLarge := errs.New(errs.Limit, LimitExceeded, "Maximum policy size of %d bytes exceeded for %s %s", quota, h.Kind,
 		h.Name)
@@ -168,7 +168,7 @@ func (s *Service) Policy(_ context.Context, h Holder, name string) (Policy, erro
 	return p.public(), nil
 }
 
-// ListPolicies returns the inline policies of a holder, sorted by name.
+// ListPolicies returns the inline policies of a user, group or role, sorted by name.
 func (s *Service) ListPolicies(_ context.Context, h Holder) ([]Policy, error) {
 	return get(s, h, func(d *directory, r record) (all []Policy) {
 		for name, p := range d.policies[r.common().holder()] {

@@ -18,7 +18,7 @@ type PrincipalRef struct {
 	UserName  string
 	UserID    string // distinguishes the user or role from a later one of the same name
 	RoleName  string `json:",omitempty"` // instead of UserName
-	Session   string `json:",omitempty"` // of a session: its policies and tags, which limit the work too
+	Session   string `json:",omitempty"` // the session's policies and tags, which also restrict background work
 }
 
 // Ref returns a reference to the principal.
@@ -32,7 +32,7 @@ func (p *Principal) Ref() PrincipalRef {
 	return ref
 }
 
-// Principal returns the principal that a reference refers to, with its present data. If the principal was deleted, the
+// Principal returns the principal that a reference refers to, with its current data. If the principal was deleted, the
 // error is of kind Denied.
 func (s *Service) Principal(_ context.Context, ref PrincipalRef) (Principal, error) {
 	if id, name, ok := strings.Cut(ref.UserID, ":"); ok && ref.Session == "" { // older references have only the role
@@ -66,10 +66,11 @@ type RequestKeys map[string][]string
 // Conditions implements Facts.
 func (k RequestKeys) Conditions() map[string][]string { return k }
 
-// Author is a stored caller: whoever has configured something that the server does later.
+// Author is the stored identity of the caller who configured background work.
 type Author struct {
 	Principal PrincipalRef
-	Keys      RequestKeys // so that the later work gets past no policy that the request would not have got past
+	// the request's condition keys, so that background work is subject to the same policy conditions
+	Keys RequestKeys
 }
 
 // Author returns the principal with the condition keys of its request.
@@ -96,7 +97,7 @@ func (s *Service) Lasting(p *Principal) string {
 	if p.Facts == nil {
 		return name
 	}
-	keys, _ := json.Marshal(p.Facts.Conditions()) // strings can always be encoded
+	keys, _ := json.Marshal(p.Facts.Conditions()) // encoding strings cannot fail
 	return name + "\n" + string(keys)
 }
 
@@ -119,7 +120,7 @@ func (s *Service) lastingPrincipal(ctx context.Context, name string) (Principal,
 	switch {
 	case strings.HasPrefix(name, "{"):
 		return s.Principal(ctx, PrincipalRef{Session: name})
-	case strings.Contains(name, ":"): // from an older program: the id of a role and the name of the session
+	case strings.Contains(name, ":"): // from an older release: the id of a role and the name of the session
 		return s.Principal(ctx, PrincipalRef{UserID: name})
 	}
 	c, err := s.Secret(ctx, name)

@@ -31,12 +31,12 @@ var (
 	ErrExpired = errors.New("iam: the session has ended")
 )
 
-// PackedPolicyTooLarge is the reason of the error for policies and tags that do not fit into a session token.
+// PackedPolicyTooLarge is the error reason for policies and tags that do not fit into a session token.
 const PackedPolicyTooLarge errs.Reason = "PackedPolicyTooLarge"
 
 const (
 	sessionPlace       = "session token"
-	sessionPrefix      = "ASIA" // of access keys; those of users begin with AKIA
+	sessionPrefix      = "ASIA" // session prefix of access keys; those of users begin with AKIA
 	maxToken           = 4096
 	maxSessionPolicy   = 2048 // characters
 	maxSessionPolicies = 10   // managed ones
@@ -50,10 +50,10 @@ type session struct {
 	Secret    string `json:",omitempty"`
 	Parent    string `json:"RoleID"`     // id of the role or user
 	ParentKey string `json:",omitempty"` // the access key that asked for a session of a user
-	// ParentProof binds the session to the secret of ParentKey, which can be replaced under the same id. Older programs
+	// ParentProof binds the session to the secret of ParentKey, which can be replaced under the same id. Older releases
 	// ignore it, and their tokens lack it.
 	ParentProof []byte `json:",omitempty"`
-	Name        string `json:",omitempty"` // of the role's session or the federated user
+	Name        string `json:",omitempty"` // name of the role's session or the federated user
 	Issued      int64  // unix seconds
 	Millis      int64  `json:",omitempty"` // after Issued
 	Expires     int64
@@ -65,7 +65,7 @@ type session struct {
 
 	// parseSession sets these.
 	inline      []*policy.Document
-	account     string // of Parent
+	account     string // account of Parent
 	arn, userID string
 	resolved    *atomic.Pointer[resolvedSession]
 
@@ -81,7 +81,7 @@ type resolvedSession struct {
 	docs       policy.Documents
 }
 
-// SessionOptions holds what the caller may put into a session.
+// SessionOptions holds the caller-supplied settings of a session.
 type SessionOptions struct {
 	Policy         string   `json:",omitempty"` // inline session policy
 	PolicyARNs     []string `json:",omitempty"` // managed session policies
@@ -139,7 +139,7 @@ func (s *Service) Credential(_ context.Context, accessKeyID, token string, now t
 	return r.credential, nil
 }
 
-// resolved returns what an earlier request of a session has looked up, or nil if the directory has changed since. ses
+// resolved returns the lookups cached by a session's earlier request, or nil if the directory has changed since. ses
 // may be nil.
 func (s *Service) resolved(ses *session) *resolvedSession {
 	if ses == nil || ses.resolved == nil {
@@ -185,8 +185,8 @@ func (s *Service) openToken(token string) (*session, error) {
 	return ses, nil
 }
 
-// parseSession returns nil if the text is not a session, or if the session's parent was deleted. account is that of
-// the parent, or "" if the caller does not know it.
+// parseSession decodes a session. It returns nil if the text is not a session, or if the session's parent was deleted.
+// account is the parent's account, or "" if the caller does not know it.
 func (s *Service) parseSession(text []byte, account string) (*session, error) {
 	ses := &session{resolved: new(atomic.Pointer[resolvedSession])}
 	if json.Unmarshal(text, ses) != nil {
@@ -361,7 +361,7 @@ func (si *SessionIssuer) issue(
 func (ses *session) encode() string {
 	text, err := json.Marshal(ses)
 	if err != nil {
-		panic(err) // it has only strings and numbers
+		panic(err) // cannot fail: only strings and numbers
 	}
 	return string(text)
 }

@@ -18,7 +18,7 @@ type Sharing struct {
 	Home    string // the name of the other region, if the account's identities are replicated from there
 }
 
-// guardOfSharing stands for the type of policy in a denial.
+// guardOfSharing represents the type of policy in a denial.
 const guardOfSharing policy.Type = `guard of an account that two regions share; see "aureole region unlock"`
 
 // weakens reports whether a request removes a lock, or can make locked data unreadable.
@@ -32,7 +32,7 @@ func (r *Request) weakens() bool {
 	return r.Weakens
 }
 
-// origins returns the account of a principal, and those from which its chain of sessions has come.
+// origins returns the account of a principal, and the accounts that its role chain has passed through.
 func (p *Principal) origins() []string {
 	if p.session == nil {
 		return []string{p.AccountID}
@@ -62,7 +62,7 @@ func (s *Service) checkGuard(r *Request) error {
 	}
 }
 
-// checkEntersOperator keeps whoever has the keys of a paired region out of the operator's account.
+// checkEntersOperator keeps holders of the keys of a paired region out of the operator's account.
 func (s *Service) checkEntersOperator(who *Principal, role *roleRecord) error {
 	exposed := func(account string) bool { return s.sharing(account).Exposed }
 	if _, root := s.Root(); role.Account != root.Principal.AccountID || !slices.ContainsFunc(who.origins(), exposed) {

@@ -38,9 +38,9 @@ type ProviderRedirect struct {
 	Token Secret // for RolesOfCode
 }
 
-// ProviderResponse is what a browser has brought back from an identity provider.
+// ProviderResponse is the identity provider's response, as relayed by the browser.
 type ProviderResponse struct {
-	Token       Secret // of the ProviderRedirect
+	Token       Secret // token of the ProviderRedirect
 	RedirectURI string // at which the browser has arrived
 	State       string
 	Code        Secret

@@ -14,7 +14,7 @@ import (
 
 // Simulation describes requests that are evaluated but not performed.
 type Simulation struct {
-	Account        string   // of the caller
+	Account        string   // account of the caller
 	Source         Holder   // the user, group or role whose policies count; may be zero
 	Policies       []string // further identity policies
 	Boundary       string   // a document that replaces the boundary of Source
@@ -22,7 +22,7 @@ type Simulation struct {
 	ResourceOwner  string // empty means the account in the resource's ARN, or else the caller's
 	CallerARN      string // empty means Source
 	Context        map[string][]string
-	Budget         *Budget // of the request that asks for the simulation
+	Budget         *Budget // budget of the request that asks for the simulation
 }
 
 // Simulator evaluates simulated requests with the same code as real requests.
@@ -86,8 +86,8 @@ func (s *Service) Simulator(_ context.Context, in Simulation) (sim *Simulator, e
 	return sim, err
 }
 
-// Decide decides one request. The context of the simulation replaces the keys that follow from the principal and the
-// time. The errors are those of a [Budget].
+// Decide evaluates one request. The context of the simulation replaces the keys that are derived from the principal and
+// the time. Errors come from a [Budget].
 func (s *Simulator) Decide(action, resource string) (out Simulated, err error) {
 	if err := s.Budget.check(false); err != nil {
 		return out, err

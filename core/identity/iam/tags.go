@@ -18,7 +18,7 @@ const (
 	MaxTagValue = 256
 )
 
-// InvalidInput is the reason of the error for a value that has the right form and cannot be used.
+// InvalidInput is the error reason for a value that has the right form and cannot be used.
 const InvalidInput errs.Reason = "InvalidInput"
 
 var tagText = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]*$`)
@@ -97,7 +97,7 @@ func (s *Service) Tag(ctx context.Context, h Holder, tags []Tag) error {
 	})
 }
 
-// Untag removes tags from an entity. It is no error if it does not have them.
+// Untag removes tags from an entity. It is not an error if it does not have them.
 func (s *Service) Untag(ctx context.Context, h Holder, keys []string) error {
 	exact := tagsHaveCase(h.Kind)
 	return describe(ctx, s, h, func(r record) error {

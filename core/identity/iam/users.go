@@ -14,7 +14,7 @@ import (
 // User is a user of an account.
 type User struct {
 	Entity
-	Owner      bool // it is the root of its account
+	Owner      bool // it is the account's root user
 	Account    Account
 	AccessKeys []string      // access key ids
 	Groups     []string      // group names
@@ -34,8 +34,8 @@ type CreateUserOptions struct {
 	AccessKeyID string // together with Secret, or empty to generate both
 	Secret      Secret
 	NoAccessKey bool   // create no access key
-	DisplayName string // of a new account; empty means the user's name
-	Email       string // of a new account
+	DisplayName string // display name of a new account; empty means the user's name
+	Email       string // email of a new account
 }
 
 func (o CreateUserOptions) validate(name string) error {
@@ -127,8 +127,8 @@ func exists(what, name string) error {
 	return errs.New(errs.Exists, EntityAlreadyExists, "%s %s already exists.", what, name).On(name)
 }
 
-// DeleteRoot deletes the root of an account, its keys and its MFA devices. The account stays, because resources may
-// belong to it.
+// DeleteRoot deletes the root user of an account, its keys and its MFA devices. The account stays, because resources
+// may belong to it.
 func (s *Service) DeleteRoot(ctx context.Context, account string) error {
 	return change(ctx, s, Holder{KindUser, account, "arn:aws:iam::" + account + ":root"},
 		func(d *directory, b *kv.Batch, u *userRecord) error {
@@ -145,7 +145,7 @@ func (s *Service) DeleteRoot(ctx context.Context, account string) error {
 		})
 }
 
-// User returns a user. If account is empty, the name must be that of exactly one user in all accounts.
+// User returns a user. If account is empty, the name must match exactly one user in all accounts.
 func (s *Service) User(_ context.Context, account, name string) (User, error) {
 	return get(s, Holder{KindUser, account, name}, (*directory).user)
 }

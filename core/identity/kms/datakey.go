@@ -43,7 +43,7 @@ func SealUnder(master *[KeySize]byte, k *DataKey, context []byte) []byte {
 	return masterCipher(master[:]).Seal(nil, nil, k[:], context)
 }
 
-// OpenUnder decrypts what SealUnder returned. It returns ErrDataKey if that fails.
+// OpenUnder decrypts the output of SealUnder. It returns ErrDataKey if that fails.
 func OpenUnder(master *[KeySize]byte, sealed, context []byte) (DataKey, error) {
 	return openData(masterCipher(master[:]), sealed, context)
 }
@@ -83,7 +83,7 @@ type Delegate interface {
 
 var errNoMaterial = errs.New(errs.Conflict, "", "A compute-only node cannot use keys; use a storage node.")
 
-// Generate returns a random data key, in the clear and sealed with the key id. Open needs the same context.
+// Generate returns a random data key, in plaintext and sealed with the key id. Open needs the same context.
 func (s *Service) Generate(ctx context.Context, id string, context []byte) (DataKey, []byte, error) {
 	if s.delegate != nil {
 		return DataKey{}, nil, errNoMaterial

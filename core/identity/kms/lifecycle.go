@@ -16,12 +16,12 @@ import (
 
 const day = 24 * 60 * 60 // seconds
 
-// maxOnDemand is the maximum number of on-demand rotations of a key, as at AWS.
+// maxOnDemand is the maximum number of on-demand rotations of a key, as in AWS.
 const maxOnDemand = 25
 
 // Rotation is a rotation that has happened.
 type Rotation struct {
-	Version   int // of the new material
+	Version   int // version of the new material
 	Time      time.Time
 	Automatic bool
 }
@@ -35,7 +35,7 @@ func (k *Key) Rotations() []Rotation {
 	return all
 }
 
-// RotateKey gives a key new material. Data keys that the old material sealed can still be opened.
+// RotateKey generates new key material. Data keys that the old material sealed can still be opened.
 func (s *Service) RotateKey(ctx context.Context, account, name string) (Key, error) {
 	return s.change(ctx, account, name, func(k *key) error { return s.rotate(k, false) })
 }
@@ -153,7 +153,7 @@ func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 	})
 }
 
-// due returns when a key is to be deleted or rotated, in seconds since 1970, or 0 for never.
+// due returns when a key is to be deleted or rotated, in Unix seconds, or 0 for never.
 func (k *keyRecord) due() int64 {
 	if k.Deletion != 0 || k.Disabled {
 		return k.Deletion
@@ -161,8 +161,8 @@ func (k *keyRecord) due() int64 {
 	return k.NextRotation
 }
 
-// eachDue calls f with the keys that are due by now, in seconds since 1970. It continues after a key that fails, and
-// returns the first such error.
+// eachDue calls f with the keys that are due by now, in Unix seconds. It continues after a key that fails, and returns
+// the first such error.
 func (s *Service) eachDue(ctx context.Context, now int64, f func(*key) error) error {
 	until := sortable(now)
 	var failed error

@@ -19,7 +19,7 @@ type Policy struct {
 	named map[string]string
 }
 
-// NewPolicy validates a key policy. As at AWS, the users and roles that it names must exist.
+// NewPolicy validates a key policy. As in AWS, the users and roles that it names must exist.
 func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, error) {
 	doc, err := parsePolicy(text)
 	if err == nil {
@@ -48,7 +48,7 @@ func parsePolicy(text string) (*policy.Document, error) {
 	return policy.ParseLeniently([]byte(text), policy.Resource, policy.Lenience{NoResource: true, SameSids: true})
 }
 
-// Apply returns q with p in place of the key's present policy.
+// Apply returns q with p in place of the key's current policy.
 func (p Policy) Apply(q iam.Request) iam.Request {
 	q.Policy, q.Named, q.PolicyRequired = p.doc, p.named, true
 	return q
@@ -99,8 +99,8 @@ func (k *keyRecord) policyText(region string) string {
 
 func viaService(service, region string) string { return service + "." + region + ".amazonaws.com" }
 
-// AuthorizeService decides a use of the key through a service. The managed keys of the principal's account, and a
-// shared key until it is given a policy, need no statement that allows the use. A statement that denies it counts for
+// AuthorizeService authorizes a use of the key through a service. The managed keys of the principal's account, and a
+// shared key until it is given a policy, need no statement that allows the use. A statement that denies it applies to
 // all keys.
 func (k *Key) AuthorizeService(ctx context.Context, authorize func(context.Context, iam.Request) error, u Use) error {
 	open := k.Managed && k.Account == u.Principal.AccountID || k.Shared && k.key.Policy == ""
@@ -123,9 +123,9 @@ type Use struct {
 	Principal *iam.Principal
 	Action    string              // "kms:Decrypt"
 	Via       string              // the service that acts for the principal, "s3" or "ec2"; empty for a direct request
-	Algorithm string              // of a cryptographic operation; empty means Symmetric
+	Algorithm string              // algorithm of a cryptographic operation; empty means Symmetric
 	Context   map[string]string   // encryption context
-	Grant     *Grant              // what kms:CreateGrant is to create
+	Grant     *Grant              // the grant that kms:CreateGrant would create
 	Facts     map[string][]string // further condition keys, in lower case
 }
 

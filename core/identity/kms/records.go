@@ -4,7 +4,7 @@ package kms
 
 //msgp:limit arrays:65536 maps:4096
 
-// The records below are MessagePack maps with short keys, after a schema byte. Older programs skip fields that were
+// The records below are MessagePack maps with short keys, after a schema byte. Older releases skip fields that were
 // added later. A change that they must not skip needs a higher schema byte.
 
 // keyRecord is the row of a key.
@@ -48,7 +48,7 @@ type Grant struct {
 	Issuer     string            `msg:"a"`           // account
 	Operations []string          `msg:"o"`           // "Decrypt"
 	Subset     map[string]string `msg:"s,omitempty"` // pairs that the encryption context must contain
-	Equals     map[string]string `msg:"e,omitempty"` // what the encryption context must be
+	Equals     map[string]string `msg:"e,omitempty"` // the exact encryption context that is required
 	Created    int64             `msg:"t"`           // unix seconds
 }
 

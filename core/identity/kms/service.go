@@ -38,7 +38,7 @@ func aliasRow(account, name string) []byte { return []byte(rowAlias + account + 
 func countRow(account string) []byte       { return []byte(rowCount + account) }
 func sharedRow(name string) []byte         { return []byte(rowShared + name) }
 
-// families says whose budget the rows of this package count for.
+// families declares which account's metadata budget each of this package's rows is charged to.
 func families() []controlstore.Family {
 	return []controlstore.Family{
 		{Prefix: rowKey, Weight: controlstore.Parsed, Owner: controlstore.Field("a")},
@@ -50,7 +50,7 @@ func families() []controlstore.Family {
 // sealContext returns the context that a version of the material is encrypted with.
 func sealContext(id string, version int) string { return fmt.Sprintf("%s%s#%d", rowKey, id, version) }
 
-// The schemas mark what an older program must not ignore.
+// A higher schema version marks records with fields that older releases must not ignore.
 const (
 	symmetricSchema controlstore.Schema = 2 // has key policies
 	schema          controlstore.Schema = 3 // has keys of other types
@@ -64,20 +64,20 @@ func (k *keyRecord) encode() []byte {
 	return schema.Encode(k)
 }
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Store  kv.Store
 	Sealer *iam.Sealer
 	Region string       // for ARNs; "" means us-east-1
 	Logger *slog.Logger // nil discards the log
 
-	Controllers *controller.Metrics // nil counts nothing
+	Controllers *controller.Metrics // nil disables metrics
 	Pauses      *controller.Pauses  // the accounts whose keys are neither deleted nor rotated; may be nil
 	Delegate    Delegate            // needed and used only if Sealer is keyless
-	RSATurns    *controller.Turns   // for generating RSA keys; nil means a quarter of the processors
+	RSATurns    *controller.Turns   // for generating RSA keys; nil means a quarter of the CPUs
 }
 
-// Service keeps the keys. It is safe for concurrent use. Close it before its store.
+// Service manages the keys. It is safe for concurrent use. Close it before its store.
 type Service struct {
 	pauses *controller.Pauses
 	store  kv.Store
@@ -92,7 +92,7 @@ type Service struct {
 
 	gen    atomic.Uint64 // incremented when the cache is cleared; values that were read before must not be cached
 	cached sync.Map      // row -> *key, or string for an alias
-	added  atomic.Uint64 // counts what was put into cached
+	added  atomic.Uint64 // counts insertions into cached
 
 	cancel context.CancelFunc
 	done   sync.WaitGroup
@@ -111,7 +111,7 @@ type key struct {
 	macKey    iam.Secret
 }
 
-// Open opens the key service.
+// Open opens KMS.
 func Open(ctx context.Context, c Config) (*Service, error) {
 	if c.Store == nil || c.Sealer == nil || c.Sealer.Keyless() && c.Delegate == nil {
 		return nil, errors.New("kms: config: store and sealer are needed, and a keyless sealer needs a delegate")

@@ -20,9 +20,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
-	Name    string // of this region
+	Name    string // name of this region
 	State   *State // nil on a node without the metadata store
 	IAM     *iam.Service
 	Closed  *closure.Set
@@ -76,7 +76,7 @@ func (s *Service) PeerOf(_ context.Context, account string) (string, error) {
 	return "", nil
 }
 
-// Guarded reports whether nobody may weaken the locks of an account.
+// Guarded reports whether an account's locks are protected from being weakened.
 func (s *Service) Guarded(_ context.Context, account string) (bool, error) {
 	return s != nil && s.cfg.State.Sharing(account).Guarded, nil
 }

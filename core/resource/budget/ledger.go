@@ -17,13 +17,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
-// RowOverhead is what each row counts for besides its key and its value: about its entries in maps and indexes.
+// RowOverhead is charged per row in addition to its key and value. It approximates the row's map and index entries.
 const RowOverhead = 256
 
-// termOverhead is what each member of the Lists of a controlstore.Family counts for besides its stored bytes.
+// termOverhead is charged per element of a controlstore.Family's Lists, in addition to the stored bytes.
 const termOverhead = 128
 
-// Config holds what a Ledger needs.
+// Config holds the dependencies and settings of a Ledger.
 type Config struct {
 	Store    kv.Store
 	Families []controlstore.Family
@@ -34,18 +34,19 @@ type Config struct {
 	Remembered int // how many of the numerous rows the Ledger remembers; 0 means 200,000
 }
 
-// Ledger knows how many bytes each account's rows count for. It is safe for concurrent use. Close it before its store.
+// Ledger tracks the bytes that are charged to each account for its rows. It is safe for concurrent use. Close it before
+// its store.
 type Ledger struct {
 	cfg      Config
 	families [256][]family     // by the first byte; the longest prefixes first
-	usual    family            // of the rows without a declaration
+	usual    family            // default family of the rows without a declaration
 	counting *controller.Turns // held by count
 	seed     maphash.Seed
 	follower *controlstore.Follower
 
 	mu       sync.Mutex
 	book     *book
-	reserved map[string]int64 // by account: bytes of admitted commits that the book may not include yet
+	reserved map[string]int64 // keyed by account: bytes of admitted commits that the book may not include yet
 }
 
 // book holds the charges for all rows that have an owner.
@@ -53,9 +54,9 @@ type book struct {
 	table    *derived.Table // see rowEntry
 	accounts map[string]*account
 
-	numerous map[uint64]charge // those numerous rows that are remembered, by the hash of the key
+	numerous map[uint64]charge // cached charges of Numerous rows, by key hash
 	spared   int               // how many of them the last call of forget has kept
-	initial  accuracy          // of the accounts that are not in the book
+	initial  accuracy          // initial accuracy of the accounts that are not in the book
 	changes  map[uint64]charge // the numerous rows that have changed during a count; nil at other times
 }
 
@@ -65,7 +66,7 @@ const (
 	sumEntry = "s" // account -> the sum of these bytes
 )
 
-// rowID has the hash of the key for a numerous row, and otherwise the key.
+// rowID holds the hash of the key for a numerous row, and otherwise the key.
 type rowID struct {
 	hash uint64
 	key  string
@@ -315,7 +316,7 @@ func (l *Ledger) Admit(ctx context.Context, b *kv.Batch, commit func() (kv.Resul
 		return commit()
 	}
 	growth, err := l.reserve(ctx, b, nil)
-	if errs.ReasonOf(err) == Exceeded { // the book may lack a deletion that has made room
+	if errs.ReasonOf(err) == Exceeded { // the ledger may not yet reflect a deletion that freed space
 		if err = l.follower.CatchUp(ctx); err == nil {
 			growth, err = l.reserve(ctx, b, c)
 		}
@@ -351,7 +352,7 @@ func (l *Ledger) reserve(ctx context.Context, b *kv.Batch, c *call) (map[string]
 // tryReserve is like reserve, but may instead return an account whose rows must be counted first.
 func (l *Ledger) tryReserve(b *kv.Batch, c *call) (_ map[string]int64, inexact string, _ error) {
 	var puts []kv.KV
-	var deletes [][]byte // ranges are left out: their rows make room once they are gone
+	var deletes [][]byte // ranges are omitted: their rows make room once they are gone
 	for i := range b.Ops {
 		switch op := &b.Ops[i]; op.Kind {
 		case kv.OpPut:

@@ -5,7 +5,7 @@
 // # Guarantees
 //
 //   - [Update] commits a change at most once, and plans it at most [MaxAttempts] times.
-//   - [Schema.Decode] reads what [Schema.Encode] wrote. It refuses a record from a newer release with [ErrSchema]
+//   - [Schema.Decode] reads the output of [Schema.Encode]. It refuses a record from a newer release with [ErrSchema]
 //     instead of reading part of it, and malformed bytes with [ErrMalformed].
 //   - A [Follower] applies every commit, in order and without gaps. If it loses the watch, it lists all rows again;
 //     until then the old copy stays readable. On a node with a kv.Share it has only the rows of that share.
@@ -13,6 +13,6 @@
 //   - An [Index] lists every row of a snapshot under its terms, unless a later commit has taken a term away.
 //   - [Invalidate] reports every changed row, or that it does not know which rows have changed.
 //
-// It knows nothing of its users' data: rows are bytes with a prefix, and records are anything that MessagePack can
+// It is independent of its users' data: rows are bytes with a prefix, and records are anything that MessagePack can
 // encode.
 package controlstore

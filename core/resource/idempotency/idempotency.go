@@ -17,9 +17,9 @@
 //
 // The zero Token stands for a call without one: Lookup finds nothing and Record adds nothing.
 //
-// The package knows nothing of actions or resources: ids are plain strings.
+// The package is independent of actions and resources: ids are plain strings.
 //
-// # Rows of the control shard
+// # Control shard rows
 //
 //	idem.t<account><action><token>    record: hash of the parameters, time, ids
 package idempotency
@@ -38,13 +38,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ParameterMismatch is the reason of the error for a token that is reused with other parameters.
+// ParameterMismatch is the error reason for a token that is reused with other parameters.
 const ParameterMismatch errs.Reason = "IdempotentParameterMismatch"
 
-// Retention is how long a token is remembered at least.
+// Retention is the minimum time for which a client token is stored.
 const Retention = 48 * time.Hour
 
-// RowPrefix begins the keys of all rows of this package.
+// RowPrefix is the prefix of the keys of all rows of this package.
 const RowPrefix = "idem.t"
 
 const (
@@ -60,8 +60,8 @@ type Token struct {
 	Account string
 	Action  string
 	Token   string
-	Hash    [32]byte  // of the parameters
-	Time    time.Time // of the call
+	Hash    [32]byte  // hash of the parameters
+	Time    time.Time // time of the call
 }
 
 // Given reports whether the call has a token.
@@ -72,7 +72,7 @@ func (t *Token) key() []byte {
 	return keys.AppendString(keys.AppendString(k, t.Action), t.Token)
 }
 
-// Getter is what Lookup reads from: a kv.View.
+// Getter is the subset of kv.View that Lookup needs.
 type Getter interface {
 	Get(key []byte) (kv.Value, error)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// DeltaPrefix begins the keys of the counters of deltas. The second follows as a uint64.
+// DeltaPrefix is the key prefix of delta counters. It is followed by the time in seconds, as a uint64.
 const DeltaPrefix = "meter.d"
 
 // AppendKey appends the resource to a key. Keys are sorted by account.
@@ -18,7 +18,7 @@ func (r Resource) AppendKey(key []byte) []byte {
 	return keys.AppendString(keys.AppendString(keys.AppendString(key, r.Account), r.Service), r.ID)
 }
 
-// ReadResource reads what AppendKey has appended.
+// ReadResource decodes a key that was encoded by AppendKey.
 func ReadResource(d *keys.Decoder) Resource {
 	return Resource{Account: d.String(), Service: d.String(), ID: d.String()}
 }
@@ -47,11 +47,11 @@ func DecodeDelta(key, value []byte) (a Amount, err error) {
 	return a, nil
 }
 
-// Stock says how to measure the levels that deltas change. The ledger needs that for data which is older than the
+// Stock describes how to measure the levels that deltas change. The ledger needs that for data which is older than the
 // ledger, and to check itself.
 type Stock struct {
 	Shard kv.Shard
-	Type  string // of all that Count does not find
+	Type  string // type of all that Count does not find
 	// Total returns the sum of the levels. The error is kv.ErrNotFound if the resource has just been deleted.
 	Total func(kv.View) (int64, error)
 	// Count adds the levels of other types to found. It begins at a key, stops soon after the deadline, and returns the

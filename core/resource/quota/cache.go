@@ -23,7 +23,7 @@ type ownLimits struct {
 	byAccount map[string]storedLimits
 }
 
-// replace makes all the limits of all accounts, or begins an empty cache if all is nil or too large.
+// replace replaces the cached limits of every account with all. If all is nil or too large, the cache starts empty.
 func (s *Service) replace(all map[string]storedLimits) {
 	if all == nil || len(all) > s.cached {
 		s.set.Store(&ownLimits{partial: true, byAccount: map[string]storedLimits{}})
@@ -69,7 +69,8 @@ func (s *Service) apply(ev kv.Event) {
 	}
 }
 
-// change edits a copy of the limits. A cache begins again instead, so that no read from before the change gets into it.
+// change edits a copy of the limits. A partial cache is cleared instead, so that no read from before the change gets
+// into it.
 func (s *Service) change(edit func(map[string]storedLimits)) {
 	var all map[string]storedLimits
 	if set := s.set.Load(); !set.partial {

@@ -78,8 +78,8 @@ func (s *Service) Recounted(ctx context.Context, names []Name) (bool, error) {
 // maxCorrections is how many counters one commit of Recount changes.
 const maxCorrections = 4096
 
-// Recount makes the counters of some quotas agree with the rows, for all accounts. count calls add for all that the
-// view holds, with the amounts that were passed to [Service.Charge]. Requests continue meanwhile: the corrections are
+// Recount makes the counters of some quotas agree with the rows, for all accounts. count calls add for every resource
+// in the view, with the amounts that were passed to [Service.Charge]. Requests continue meanwhile: the corrections are
 // additions, which commute with the charges of later commits.
 func (s *Service) Recount(
 	ctx context.Context, names []Name, count func(v kv.View, add func(account string, name Name, n int64)) error,
@@ -89,7 +89,7 @@ func (s *Service) Recount(
 	}
 	for !done && err == nil {
 		err = controlstore.UpdateView(ctx, s.store, "quota.Recount", func(v kv.View, b *kv.Batch) error {
-			missing := map[string]int64{} // by the row of the counter
+			missing := map[string]int64{} // keyed by the row of the counter
 			err := count(v, func(account string, name Name, n int64) { missing[countersOf(name)+account] += n })
 			if err == nil {
 				done, err = planCorrections(v, b, names, missing)
@@ -100,7 +100,8 @@ func (s *Service) Recount(
 	return done && err == nil, err
 }
 
-// planCorrections adds to b what the counters lack of the sums in want, and reports whether b corrects all of them.
+// planCorrections adds to b the differences between the counters and the totals in want, and reports whether b corrects
+// all of them.
 func planCorrections(v kv.View, b *kv.Batch, names []Name, want map[string]int64) (complete bool, err error) {
 	for _, name := range names {
 		prefix := []byte(countersOf(name))
@@ -123,7 +124,7 @@ func planCorrections(v kv.View, b *kv.Batch, names []Name, want map[string]int64
 		b.Add([]byte(row), missing)
 	}
 	corrects := len(b.Ops) > 0
-	for _, name := range names { // of two recounts that have seen the same error, only one may correct it
+	for _, name := range names { // if two recounts see the same error, only one may correct it
 		last, err := v.Get(recountRow(name))
 		if err != nil && !errors.Is(err, kv.ErrNotFound) {
 			return false, err

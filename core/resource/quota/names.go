@@ -57,7 +57,7 @@ var (
 	ImportTasks      = common("import-tasks", 20, "ResourceCountLimitExceeded")
 	ExportTasks      = common("export-tasks", 20, "ResourceCountLimitExceeded")
 	SnapshotCopies   = common("snapshot-copies", 20, "ResourceLimitExceeded")
-	MetricSeries     = common("metric-series", 10_000, "LimitExceeded") // of custom metrics
+	MetricSeries     = common("metric-series", 10_000, "LimitExceeded") // counts custom metrics
 	MetricBytes      = common("metric-bytes", 10<<30, "LimitExceeded")  // likewise
 
 	// RetentionDays is the longest lock in compliance mode. See [Service.CheckRetention].
@@ -111,7 +111,7 @@ func (n Name) Unit() string {
 	return UnitCount
 }
 
-// CounterPrefix returns what begins the keys of the counters of a quota from [Define].
+// CounterPrefix returns the key prefix of the counters for a quota created by [Define].
 func (n Name) CounterPrefix() string {
 	prefix, _, _ := strings.Cut(n.spec.Counter, "*")
 	return prefix
@@ -120,7 +120,7 @@ func (n Name) CounterPrefix() string {
 // Limits holds limits by quota. A limit is not negative, and may be [Unlimited].
 type Limits map[Name]int64
 
-// Validate returns an error of the kind errs.Invalid for a limit that is out of range.
+// Validate returns an error of kind errs.Invalid for a limit that is out of range.
 func (l Limits) Validate() error {
 	for name, limit := range l {
 		switch {

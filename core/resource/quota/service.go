@@ -21,7 +21,7 @@ import (
 // accounts that own the images and snapshots.
 const SystemAccount = "000000000000"
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Store    kv.Store
 	Replica  kv.Store     // the node's own copy of Store, which can be read without a quorum; nil means Store
@@ -110,7 +110,7 @@ type operatorDefaults struct {
 	limits  Limits
 }
 
-// SetOperatorDefaults gives the operator's account other defaults for some quotas.
+// SetOperatorDefaults overrides some quota defaults for the operator's account.
 func (s *Service) SetOperatorDefaults(account string, limits Limits) {
 	s.operator.Store(&operatorDefaults{account, limits})
 }
@@ -144,7 +144,7 @@ func (s *Service) CheckRetention(account string, now, until time.Time) error {
 	return nil
 }
 
-// Set gives an account limits of its own, and the defaults again for the quotas in reset. It is for operators and does
+// Set overrides an account's limits, and restores the defaults for the quotas in reset. It is for operators and does
 // not authorize.
 func (s *Service) Set(ctx context.Context, account string, limits Limits, reset ...Name) error {
 	row := []byte(LimitsPrefix + account)
@@ -200,7 +200,7 @@ type Status struct {
 	Used  int64
 }
 
-// Status returns some quotas of an account.
+// Status returns the given quotas of an account.
 func (s *Service) Status(ctx context.Context, account string, names Names) (all []Status, err error) {
 	own, err := s.limitsOf(account)
 	if err != nil {

@@ -12,12 +12,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Authority is something in a row that outlasts the credentials of whoever stored it. Revoking an intruder's
-// credentials does not end it, so the recovery from a compromise must find it.
+// Authority is stored access or scheduled work that outlasts the credentials of the principal who stored it. Revoking
+// an intruder's credentials does not revoke it, so the recovery from a compromise must find it.
 type Authority struct {
 	// Resource is unique within the account, and has the form SERVICE:TYPE/NAME.
 	Resource string `json:"resource"`
-	// Effect says what the resource does, for the person who reviews it.
+	// Effect describes what the resource does, for the person who reviews it.
 	Effect string `json:"effect"`
 	// ActsLater is set if the server acts on the row without a further request. The code that does so must first ask
 	// controller.Suspended about Resource. Otherwise the row grants access to others.
@@ -56,7 +56,8 @@ func NoAuthority(prefixes ...string) (all []AuthorityRows) {
 	return all
 }
 
-// AuthorityOf declares the authority in rows that are no [Table]. read gets the key after the prefix.
+// AuthorityOf declares the [Authority] stored in rows that do not belong to a [Table]. read receives the key without
+// the prefix.
 func AuthorityOf[T any, P interface {
 	*T
 	msgp.Unmarshaler

@@ -3,10 +3,10 @@
 // # The problem
 //
 // A row concerns more than its service. Compute-only hosts must not get it, unless they need it. A rotation of the
-// master key must find its secrets. It counts for a quota, and the tagging API must list it. If each of these kept a
+// master key must find its secrets. It counts toward a quota, and the tagging API must list it. If each of these kept a
 // list of all services, a forgotten entry would compile, and would show as a leak or a lost secret a year later.
 //
-// # An example
+// # Example
 //
 // Parameter Store keeps each version of a parameter in a row:
 //
@@ -28,9 +28,9 @@
 //
 // The key of a row is the prefix, the account and a name. The value is a schema byte and JSON, so the names of a
 // record's fields are stored. Packages with other keys or encodings keep their own code, and write their Declaration
-// by hand.
+// manually.
 //
-// # What it may not know
+// # Out of scope
 //
-// Any service, and who may do what.
+// Any service, and authorization.
 package table

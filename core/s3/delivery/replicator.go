@@ -57,7 +57,7 @@ func (r *Replicator) Knows(ctx context.Context, to replication.RemoteBucket) (bo
 	return err == nil && t.Kind == S3, err
 }
 
-// location says where a replica is: a client, a bucket and a key.
+// location describes where a replica is: a client, a bucket and a key.
 type location struct {
 	client      *minio.Client
 	bucket, key string
@@ -109,7 +109,7 @@ const partSize = 64 << 20
 // abortTime is the timeout for aborting a failed multipart upload.
 const abortTime = 30 * time.Second
 
-// maxVersionID limits what the original stores of a target's response.
+// maxVersionID limits the length of a target's version ID that is stored in the source object.
 const maxVersionID = 1024
 
 // PutReplica uploads an object with its metadata, its tags and its lock.

@@ -1,5 +1,5 @@
-// Package migration keeps what a server knows about migrations from other systems: their reports, and which buckets
-// they have made.
+// Package migration stores the state of migrations from other systems: their reports, and which buckets they have
+// created.
 //
 // The rows are in the control shard, so every node shows the same. The package does not know sources, and does not
 // authorize: only the operator may reach a [Store].
@@ -7,7 +7,7 @@ package migration
 
 import "time"
 
-// State says whether a migration has ended, and how.
+// State indicates whether a migration has ended, and how.
 type State string
 
 // The states.
@@ -31,9 +31,10 @@ type Report struct {
 	Updated time.Time `json:"updated"`
 
 	Progress Progress `json:"progress"`
-	// Counts has what is in the target, by a plural noun such as "buckets". Names that begin with "bytes" count bytes.
+	// Counts holds what is in the target, by a plural noun such as "buckets". Names that begin with "bytes" count
+	// bytes.
 	Counts map[string]int64 `json:"counts"`
-	// Work has what this run has done, such as "versions copied".
+	// Work counts this run's completed work, such as "versions copied".
 	Work map[string]int64 `json:"work"`
 
 	Skipped  int64     `json:"skipped"` // the number of findings that are Skipped
@@ -43,7 +44,7 @@ type Report struct {
 	MoreFindings string `json:"moreFindings,omitempty"`
 }
 
-// Progress says how much of the source a run has gone through, whether or not the run had to copy it.
+// Progress describes how much of the source a run has gone through, whether or not the run had to copy it.
 type Progress struct {
 	Step        string  `json:"step"` // such as "bucket photos"
 	Items       int64   `json:"items"`
@@ -54,7 +55,7 @@ type Progress struct {
 	SecondsLeft int64   `json:"secondsLeft"` // -1 if unknown
 }
 
-// Finding is a thing that did not come along, or not unchanged.
+// Finding is an item that was not migrated, or was changed by the migration.
 type Finding struct {
 	Skipped bool   `json:"skipped"`
 	Kind    string `json:"kind"` // such as object, setting or user

@@ -64,7 +64,7 @@ const (
 type configRule struct {
 	get, put, del string // actions
 	absent        errs.Reason
-	message       string // of the error when the bucket has none
+	message       string // message of the error when the bucket has none
 	limit         int    // maximum size in bytes
 }
 
@@ -103,7 +103,7 @@ var configRules = [...]configRule{
 		noConfiguration, maxConfigSize},
 }
 
-// known reports whether the kind exists. If it does not, a newer program has stored it.
+// known reports whether the kind exists. If it does not, a newer release has stored it.
 func (k BucketConfig) known() bool { return int(k) < len(configRules) && configRules[k].get != "" }
 
 func (k BucketConfig) rule() configRule { return configRules[k] }
@@ -118,7 +118,7 @@ type bucketConfigs struct {
 	public    bool              // the policy grants something to everyone
 	tags      bool              // the policy has conditions on tags of existing objects
 	cors      []bucketconfig.CORSRule
-	access    bucketconfig.PublicAccessBlock // combined with that of the account
+	access    bucketconfig.PublicAccessBlock // combined with the account-level setting
 	acl       grantList
 	ownership Ownership
 

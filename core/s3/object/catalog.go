@@ -20,12 +20,13 @@ import (
 type catalog struct {
 	kv       kv.Store
 	shards   *rows.ShardMap
-	region   string // of buckets that were created without one
+	region   string // region of buckets that were created without one
 	cache    bucketCache
 	closures *closure.Set
-	views    sync.Map // by account: a channel with an element for each open View of its buckets in a database
+	views    sync.Map // per-account semaphore that limits open Views of an external database
 
-	// filters has the parsed metrics configurations. A bucket may have a thousand, and anybody can make cache drop it.
+	// filters holds the parsed metrics configurations. A bucket may have a thousand, and anybody can evict the bucket
+	// from the main cache.
 	filters sync.Map // name -> *parsedFilters
 }
 
@@ -33,7 +34,7 @@ type catalog struct {
 // connection for a thousand queries, and a node has 32 connections for Views by default.
 const maxAccountViews = 8
 
-// bucket returns the state of a bucket, from the cache or the store.
+// bucket returns the state of a bucket, from the cache or the metadata store.
 func (ct *catalog) bucket(ctx context.Context, name string) (*bucket, error) {
 	if b := ct.cache.get(name); b != nil {
 		return b, nil
@@ -53,7 +54,7 @@ func (ct *catalog) named(ctx context.Context, name string) (*bucket, error) {
 	return b, err
 }
 
-// loadBucket reads the state of a bucket from the store and caches it.
+// loadBucket reads the state of a bucket from the metadata store and caches it.
 func (ct *catalog) loadBucket(ctx context.Context, name string) (*bucket, error) {
 	if len(name) < 3 || len(name) > 63 {
 		return nil, noSuchBucket(name)
@@ -260,7 +261,7 @@ func (ct *catalog) clearCaches() {
 	ct.filters.Clear()
 }
 
-// rowChanged removes from the cache what depends on a row of the control shard.
+// rowChanged invalidates the cache entries that depend on a control shard row.
 func (ct *catalog) rowChanged(row []byte) {
 	if bytes.HasPrefix(row, []byte(rows.CtlAccess)) {
 		ct.cache.clear() // which buckets the account owns is not known here, and this changes rarely
@@ -289,7 +290,7 @@ func (ct *catalog) regionOf(b *bucket) string {
 	return b.Region
 }
 
-// bucketNames returns the bucket names at the end of the rows of the control shard that begin with prefix.
+// bucketNames returns the bucket names at the end of the control shard rows that begin with prefix.
 func (ct *catalog) bucketNames(ctx context.Context, prefix []byte) ([]string, error) {
 	var names []string
 	err := ct.scanControl(ctx, prefix, func(rest string, _ []byte) error {
@@ -322,7 +323,7 @@ func (ct *catalog) accountAccess(ctx context.Context, account string) (bucketcon
 }
 
 // commitToBucket calls build and commits its batch to a shard of b, on the condition that the bucket state has not
-// changed. After a conflict it tries again with the current state, so build may run several times.
+// changed. After a conflict it retries with the current state, so build may run several times.
 func (ct *catalog) commitToBucket(
 	ctx context.Context, b *bucket, shard kv.Shard, build func(b *bucket, batch *kv.Batch) error,
 ) error {

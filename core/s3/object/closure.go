@@ -38,13 +38,13 @@ func (ct *catalog) paused(ctx context.Context, q outbox.Queue) bool {
 	return b != nil && (pauses.Paused(b.Owner.AccountID) || pauses.Suspended(b.Owner.AccountID, work+b.Name))
 }
 
-// AccountHooks returns what S3 does when an account is deleted.
+// AccountHooks returns S3's account deletion hooks.
 func (s *Service) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "buckets", Survey: s.survey, Remove: s.removeBuckets}
 }
 
 const (
-	rowsPerPage    = 1000 // that one snapshot reads of a bucket whose account is deleted
+	rowsPerPage    = 1000 // number of rows that one snapshot reads of a bucket whose account is deleted
 	removalWorkers = 16   // keys that are deleted at once, so that their commits share writes to the disk
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ConfigList is a kind of configuration of which a bucket may have many, each with an ID. Those of analytics and
-// tiering are only stored and returned.
+// ConfigList is a kind of configuration of which a bucket may have many, each with an ID. Analytics and tiering
+// configurations are only stored and returned.
 type ConfigList uint8
 
 // The kinds. Their numbers are stored.
@@ -29,7 +29,7 @@ const (
 
 // Limits of named configurations, from the Amazon S3 API reference.
 const (
-	MaxNamed     = 1000 // of one kind in a bucket
+	MaxNamed     = 1000 // per kind and bucket
 	MaxNamedID   = 64   // bytes of an ID
 	MaxNamedPage = 100  // configurations on a page of a list
 	maxNamed     = 64 << 10

@@ -18,14 +18,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// EncryptionMethod says how a body is encrypted at rest. The numbers are stored.
+// EncryptionMethod describes how object data is encrypted at rest. The numbers are stored.
 type EncryptionMethod uint8
 
 // The methods.
 const (
 	EncryptNone     EncryptionMethod = iota
 	EncryptS3                        // SSE-S3: with a key of the server
-	EncryptKMS                       // SSE-KMS: with a key of the key service
+	EncryptKMS                       // SSE-KMS: with a key of KMS
 	EncryptKMSTwice                  // DSSE-KMS: the same, in two layers
 	// SSE-C: with a key that the client sends with each request, and that is never stored
 	EncryptCustomer
@@ -36,7 +36,7 @@ const (
 	actDecrypt         = "kms:Decrypt"
 )
 
-// usesKMS reports whether the method uses a key of the key service.
+// usesKMS reports whether the method uses a key of KMS.
 func (m EncryptionMethod) usesKMS() bool { return m == EncryptKMS || m == EncryptKMSTwice }
 
 // CustomerKey is the key of a client for SSE-C. It is always formatted as "***", so that it never gets into logs.
@@ -60,8 +60,8 @@ func (k *CustomerKey) MD5() string {
 // Encryption is the encryption that a request asks for. With the zero value the default of the bucket applies.
 type Encryption struct {
 	Method    EncryptionMethod
-	KeyID     string       // of the key service: ID, ARN or alias; "" is the default key of the caller's account
-	Context   string       // encryption context for the key service: a JSON object of strings in base64, or ""
+	KeyID     string       // key ID of KMS: ID, ARN or alias; "" is the default key of the caller's account
+	Context   string       // encryption context for KMS: a JSON object of strings in base64, or ""
 	BucketKey *bool        // nil is the default of the bucket
 	Customer  *CustomerKey // with EncryptCustomer
 	Invalid   error        // error in the request's parameters; it is returned only to principals that may write
@@ -70,13 +70,13 @@ type Encryption struct {
 // EncryptionInfo describes the encryption of an object.
 type EncryptionInfo struct {
 	Method      EncryptionMethod
-	KeyID       string // ARN of the key of the key service
+	KeyID       string // ARN of the key of KMS
 	Context     string
 	BucketKey   bool
 	CustomerMD5 string // MD5 of the customer's key in the request
 }
 
-// envelope is the encryption of an object that is being written: its data key, and what is stored about it.
+// envelope is the encryption of an object that is being written: its data key, and the stored encryption metadata.
 type envelope struct {
 	method    EncryptionMethod
 	keyID     string
@@ -91,7 +91,7 @@ type envelope struct {
 // plainEnvelope is the envelope of objects that are not encrypted.
 var plainEnvelope = envelope{implied: true}
 
-// layersOf returns how many times a method encrypts a body.
+// layersOf returns how many times a method encrypts object data.
 func layersOf(m EncryptionMethod) int {
 	switch m {
 	case EncryptNone:
@@ -144,11 +144,11 @@ func encryptionOf(d *rows.Detail, key *CustomerKey) EncryptionInfo {
 	return i
 }
 
-// hidesMD5 reports whether the ETag must not be the MD5 of the body.
+// hidesMD5 reports whether the ETag must not be the MD5 of the object data.
 func (m EncryptionMethod) hidesMD5() bool { return m >= EncryptKMS }
 
-// maskETag replaces the MD5 of a body by a MAC with the data key if the ETag must not reveal the MD5. Uploading the
-// same part again results in the same ETag.
+// maskETag replaces the MD5 of object data by a MAC with the data key if the ETag must not reveal the MD5. Uploading
+// the same part again results in the same ETag.
 func maskETag(m EncryptionMethod, key *kms.DataKey, sum *[16]byte) {
 	if m.hidesMD5() {
 		mac := hmac.New(sha256.New, key[:])
@@ -232,7 +232,7 @@ func keyContext(m EncryptionMethod, context string) []byte {
 	return append([]byte{'s', '3', byte(m)}, sum[:]...)
 }
 
-// keyFor returns the key of the key service that a request or a bucket names.
+// keyFor returns the key of KMS that a request or a bucket names.
 func (kr *keyring) keyFor(ctx context.Context, who *iam.Principal, b *bucket, name string) (kms.Key, error) {
 	account := cmp.Or(who.AccountID, b.Owner.AccountID) // principals of services have no account
 	if who.Anonymous {
@@ -281,12 +281,12 @@ func foreignKeyDenied(cause error) error {
 type objectName struct{ bucket, key string }
 
 // encryptionContext returns the encryption context that policies and grants see: the client's, and the ARN of the
-// object. With a bucket key it is the ARN of the bucket, as at Amazon.
+// object. With a bucket key it is the ARN of the bucket, as in Amazon S3.
 func (n objectName) encryptionContext(client string, bucketKey bool) map[string]string {
 	const name = "aws:s3:arn"
 	var given map[string]string
 	if text, err := base64.StdEncoding.DecodeString(client); err == nil && client != "" {
-		_ = json.Unmarshal(text, &given) // checkContext has accepted it
+		_ = json.Unmarshal(text, &given) // already validated by checkContext
 	}
 	pairs := map[string]string{name: arnPrefix + n.bucket}
 	if !bucketKey {

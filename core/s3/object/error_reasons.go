@@ -33,7 +33,7 @@ const (
 	ConditionalConflict errs.Reason = "ConditionalRequestConflict"
 	OperationAborted    errs.Reason = "OperationAborted"
 	MethodNotAllowed    errs.Reason = "MethodNotAllowed" // the request names a delete marker by its version ID
-	// only the owner of a bucket may use its policy, whatever that allows
+	// only the owner of a bucket may use its policy, regardless of what the policy allows
 	PolicyOfOthers      errs.Reason = "PolicyOfOthers"
 	NotImplemented      errs.Reason = "NotImplemented"
 	IdempotencyMismatch errs.Reason = "IdempotencyParameterMismatch"
@@ -63,7 +63,7 @@ const (
 	AnnotationNameMissing errs.Reason = "UserAnnotationNameMustBeSpecified"
 	AnnotationNameTooLong errs.Reason = "AnnotationNameTooLong"
 	InvalidAnnotationName errs.Reason = "InvalidAnnotationName"
-	InvalidPrefix         errs.Reason = "InvalidPrefix" // of the name of an annotation
+	InvalidPrefix         errs.Reason = "InvalidPrefix" // invalid prefix of the name of an annotation
 	TooManyAnnotations    errs.Reason = "AnnotationLimitExceeded"
 	UnsupportedMediaType  errs.Reason = "UnsupportedMediaType" // the payload of an annotation is not text
 

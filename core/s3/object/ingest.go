@@ -21,7 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// bodySource is a body to be stored, and what the client says about it.
+// bodySource is an incoming request body, with the properties that the client declared for it.
 type bodySource struct {
 	body    io.Reader
 	size    int64 // -1 when unknown
@@ -29,8 +29,8 @@ type bodySource struct {
 	md5     []byte
 	sums    []ChecksumSpec
 	compute []checksum.Algorithm // checksums to compute even if the client did not ask for them
-	inline  int                  // bodies up to this size are kept in memory; if negative, none are
-	cipher  *bodyCipher          // encrypts the body; nil stores it in plaintext
+	inline  int                  // objects up to this size are kept in memory; if negative, none are
+	cipher  *bodyCipher          // encrypts the object data; nil stores it in plaintext
 }
 
 // storedBody is a body that was read completely and whose checksums match. No record refers to it yet.
@@ -45,7 +45,7 @@ type storedBody struct {
 	algs [2]checksum.Algorithm
 }
 
-// blobPlacer determines the partitions and back references of the blobs of a body.
+// blobPlacer determines the partitions and back references of the blobs of object data.
 type blobPlacer struct {
 	bucket rows.BucketID
 	key    string
@@ -54,7 +54,7 @@ type blobPlacer struct {
 	n      uint32
 }
 
-// ingest reads a body and verifies it. It keeps small bodies in memory and writes larger ones to blobs. After an error
+// ingest reads a body and verifies it. It keeps small objects in memory and writes larger ones to blobs. After an error
 // it deletes the blobs it has written.
 func (bs *bodyStore) ingest(ctx context.Context, src *bodySource, pl *blobPlacer) (*storedBody, error) {
 	in := &storedBody{}
@@ -118,7 +118,7 @@ func (bs *bodyStore) ingestEncrypted(
 	return err
 }
 
-// sizeLimit returns the maximum size of a body whose size is unknown.
+// sizeLimit returns the maximum size of an object whose size is unknown.
 func (src *bodySource) sizeLimit() int64 {
 	if src.maxSize <= 0 || src.maxSize > MaxPutSize && src.maxSize != math.MaxInt64 {
 		return MaxPutSize
@@ -168,7 +168,7 @@ func (spec *ChecksumSpec) decode(value string) ([]byte, error) {
 	return want, nil
 }
 
-// ingestInline reads a small body of known size into memory.
+// ingestInline reads a small object of known size into memory.
 func ingestInline(src *bodySource, in *storedBody, h *checksum.MultiHasher) error {
 	in.size = src.size
 	if src.size > 0 {

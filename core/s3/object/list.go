@@ -19,8 +19,8 @@ import (
 
 // To skip the keys with a common prefix, an iterator can step over them or seek. Steps are faster for a few keys, a
 // seek for many. Common prefixes are often of similar size, so the method that worked for one is used for the next, and
-// steps are tried again from time to time. Consecutive seeks are much cheaper than single ones, because each continues
-// from the position of the last one.
+// steps are retried from time to time. Consecutive seeks are much cheaper than single ones, because each continues from
+// the position of the last one.
 const (
 	skipSteps = 6
 	skipProbe = 16
@@ -314,7 +314,7 @@ func (l *lister) finish() {
 	l.page.Next = text[last.start:last.key]
 }
 
-// single has a list for each algorithm, which entries of listings share.
+// single holds a one-element list per checksum algorithm, shared by all listing entries.
 var single = func() (lists [16][]checksum.Algorithm) {
 	for i := range lists {
 		lists[i] = []checksum.Algorithm{checksum.Algorithm(i)}

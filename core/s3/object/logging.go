@@ -49,8 +49,8 @@ func (s *ConfigService) LoggingConfig(ctx context.Context, who iam.Principal, bu
 	return b.settings.logging, nil
 }
 
-// PutLoggingConfig sets the logging configuration of a bucket; nil disables logging. As at Amazon, permission to write
-// to the target is checked only when logs are delivered.
+// PutLoggingConfig sets the logging configuration of a bucket; nil disables logging. As in Amazon S3, permission to
+// write to the target is checked only when logs are delivered.
 func (s *ConfigService) PutLoggingConfig(ctx context.Context, who iam.Principal, bucket string, l *Logging) error {
 	return failed("object.PutLoggingConfig", bucket, s.putLoggingConfig(ctx, who, bucket, l))
 }
@@ -112,8 +112,8 @@ func badLogTarget(target, message string) error {
 }
 
 // LoggingOf returns the logging configuration of a bucket; nil if logging is disabled. It does not authorize. It reads
-// nothing from the store if the bucket is cached, which it is not right after a request has changed it. The caller must
-// not modify the result.
+// nothing from the metadata store if the bucket is cached, which it is not right after a request has changed it. The
+// caller must not modify the result.
 func (s *ConfigService) LoggingOf(ctx context.Context, bucket string) *Logging {
 	l, _ := s.MonitoringOf(ctx, bucket)
 	return l

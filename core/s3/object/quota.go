@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// QuotaService reports what buckets hold and sets their quotas. It enforces those, and the quotas of their accounts.
+// QuotaService reports bucket usage and sets bucket quotas. It enforces both bucket and account quotas.
 type QuotaService struct {
 	kv       kv.Store
 	catalog  *catalog
@@ -40,7 +40,7 @@ func (q Quota) validate() error {
 	return nil
 }
 
-// growth is what a commit adds to a bucket.
+// growth is the usage that a commit adds to a bucket.
 type growth struct {
 	objects, bytes, parts int64 // bytes of versions, and of parts of uploads
 }
@@ -190,7 +190,7 @@ func (s *QuotaService) listQuotas(ctx context.Context) ([]QuotaUsage, error) {
 	return all, nil
 }
 
-// UsageOf returns what a bucket holds.
+// UsageOf returns a bucket's usage.
 func (s *QuotaService) UsageOf(ctx context.Context, who iam.Principal, bucket string) (Usage, error) {
 	b, err := s.access.authorizeBucket(ctx, &who, actListBucket, bucket, "")
 	if err != nil {
@@ -221,8 +221,8 @@ func (s *QuotaService) Space(ctx context.Context, bucket string) (used, availabl
 	return u.Used.Bytes, max(available, 0), nil
 }
 
-// EachUsage calls found for up to limit buckets of all tenants, in the order of their names, beginning at the name
-// from. next is the name to resume from, also after an error, or empty at the end. It does not authorize.
+// EachUsage calls found for up to limit buckets of all tenants, sorted by name, beginning at the name from. next is the
+// name to resume from, even after an error, or empty at the end. It does not authorize.
 func (s *QuotaService) EachUsage(
 	ctx context.Context, from string, limit int, found func(*Bucket, Usage),
 ) (next string, _ error) {
@@ -249,7 +249,7 @@ func (s *QuotaService) EachUsage(
 	return "", nil
 }
 
-// usage returns the sum of what some buckets hold. All of them must have their counters in the given shard.
+// usage returns the total usage of the given buckets. All of them must have their counters in the given shard.
 func (s *QuotaService) usage(ctx context.Context, home kv.Shard, buckets ...rows.BucketID) (Usage, error) {
 	sums := make(map[byte]int64)
 	err := kv.Read(ctx, s.kv, home, func(view kv.View) (err error) {
@@ -270,11 +270,11 @@ func (s *QuotaService) usage(ctx context.Context, home kv.Shard, buckets ...rows
 	}, err
 }
 
-// Usage is what a bucket holds.
+// Usage describes how much a bucket stores.
 type Usage struct {
 	Objects     int64 // versions without delete markers
 	Versions    int64 // versions and delete markers
-	Bytes       int64 // of all versions
+	Bytes       int64 // total size of all versions
 	Uploads     int64 // multipart uploads that are not completed
-	UploadBytes int64 // of their parts
+	UploadBytes int64 // total size of their parts
 }

@@ -63,8 +63,8 @@ func (r *record) isReplica() bool {
 	return ReplicationStatus(r.Detail.Replication) == ReplicationReplica
 }
 
-// markReplica marks what a request writes as a replica, if the request says so and may. Another server's rule then
-// causes no loop.
+// markReplica marks a new version as a replica, if the request declares it one and is authorized to. This prevents
+// replication loops with other servers.
 func (az *authorizer) markReplica(
 	ctx context.Context, who *iam.Principal, b *bucket, key string, replica bool, d *rows.Detail,
 ) error {
@@ -97,7 +97,7 @@ func (tx *keyTx) replicate(r *record) {
 
 // replicateRemoval tells the paired region that a client has removed a delete marker. Otherwise the restored object
 // would stay noncurrent there, and lifecycle rules would expire it. The removal of an object version is never
-// replicated. Other destinations keep their markers, as at AWS.
+// replicated. Other destinations keep their markers, as in AWS.
 func (tx *keyTx) replicateRemoval(r *record) {
 	if !r.Is(rows.FlagMarker) || r.Detail.Expired || tx.deleteCause.event != bucketconfig.EventDelete {
 		return
@@ -143,8 +143,8 @@ func annotationEntry(name string, a *annotation) rows.Outbox {
 	return rows.Outbox{Event: uint8(bucketconfig.EventAnnotated), Annotation: name, Size: a.Size}
 }
 
-// enqueueReplica adds an entry for r to the queue of a rule's destination. d has the status: that of r, or of its
-// annotation. The caller writes the row of d.
+// enqueueReplica adds an entry for r to the queue of a rule's destination. d holds the replication status of r, or of
+// its annotation. The caller writes the row of d.
 func (tx *keyTx) enqueueReplica(r *record, d *rows.Detail, rule *bucketconfig.ReplicationRule, entry rows.Outbox) {
 	entry.Key, entry.ID, entry.Time, entry.Rule = tx.key, r.ID[:], tx.now.Latest.UnixMilli(), rule.ID
 	tx.enqueue(outbox.Replicate, rule.Destination(), &entry)
@@ -154,7 +154,8 @@ func (tx *keyTx) enqueueReplica(r *record, d *rows.Detail, rule *bucketconfig.Re
 	}
 }
 
-// endReplication updates a status after one of its entries has ended. failed says that some destination has refused.
+// endReplication updates a status after one of its entries has ended. failed indicates that some destination has
+// refused.
 func endReplication(d *rows.Detail, failed bool) {
 	if d.ReplicationLeft > 0 {
 		d.ReplicationLeft--

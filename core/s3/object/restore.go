@@ -11,9 +11,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/storageclass"
 )
 
-// The bytes of archived versions stay on the devices or in their remote tier, but can be read only while the version
-// is restored, as at Amazon. Every read compares the current time with the end of the restore, so nothing has to
-// run when a restore ends.
+// The bytes of archived versions stay on the devices or in their remote tier, but can be read only while the version is
+// restored, as in Amazon S3. Every read compares the current time with the end of the restore, so nothing has to run
+// when a restore ends.
 
 // Restore is the state of the restore of an archived version.
 type Restore struct {
@@ -21,7 +21,7 @@ type Restore struct {
 	Until   time.Time // zero while the restore is in progress
 }
 
-// readable reports whether the body can be read now.
+// readable reports whether the object data can be read now.
 func (r *Restore) readable() bool { return r != nil && !r.Ongoing }
 
 func archivedState(class uint8, message string) error {

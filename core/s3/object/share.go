@@ -16,8 +16,8 @@ import (
 )
 
 // A copy shares the blobs of its source in two commits, each of which leaves a valid state. The first makes the source
-// the only holder of a rows.SharedBody, and is needed once for a body. The second writes the copy as one more holder.
-// Each version has its own list of the blobs, so only garbage collection knows that blobs are shared.
+// the only holder of a rows.SharedBody, and is needed once for object data. The second writes the copy as one more
+// holder. Each version has its own list of the blobs, so only garbage collection knows that blobs are shared.
 
 var errNotShared = errors.New("object: the copy needs a body of its own")
 
@@ -45,7 +45,7 @@ func (s *Service) prepareCopy(
 	return src, env, err
 }
 
-// share makes the body of src a shared one, and gives env the data key of that body. After an error env is unchanged.
+// share marks src's object data as shared, and sets its data key in env. After an error env is unchanged.
 func (s *Service) share(
 	ctx context.Context, who *iam.Principal, b *bucket, in *CopyInput, src *copySource, env *envelope,
 ) error {
@@ -86,7 +86,7 @@ func (in *CopyInput) keepsChecksums(sums []checksum.Value) bool {
 }
 
 // keepsEncryption reports whether the copy is encrypted like its source, and by the same version of the same key. So a
-// copy after a rotation gets a data key that the former version never sealed.
+// copy after a rotation gets a data key that the previous version never sealed.
 func (in *CopyInput) keepsEncryption(source *rows.Detail, env *envelope) bool {
 	switch {
 	case EncryptionMethod(source.Enc) != env.method:
@@ -116,8 +116,8 @@ func (ix *index) copyManifest(
 	return rows.EncodeManifest(parts), rows.EncodeRefs(refs), err
 }
 
-// shareBody makes a version the first holder of its body, whose blobs are given. The error is errNoChange if another
-// request has done that, and errNotShared if the version is gone.
+// shareBody converts a version's blobs to reference-counted shared data, with that version as the first holder. The
+// error is errNoChange if another request has done that, and errNotShared if the version is gone.
 func (tx *keyTx) shareBody(source *record, blobs []byte) (rows.SharedBody, error) {
 	r, row := tx.cur, tx.row
 	if r == nil || r.ID != source.ID {
@@ -153,7 +153,7 @@ func (tx *keyTx) shareBody(source *record, blobs []byte) (rows.SharedBody, error
 	return r.Shared, nil
 }
 
-// storeShared is store for a copy that shares the body of src. The copy has the ETag, the parts and the checksums of
+// storeShared is store for a copy that shares the data of src. The copy has the ETag, the parts and the checksums of
 // its source.
 func (wr *writer) storeShared(
 	ctx context.Context, b *bucket, key string, rec *record, src *copySource, env *envelope, cond WriteConditions,
@@ -168,7 +168,7 @@ func (wr *writer) storeShared(
 	env.keep(&rec.Detail)
 	id, attempts := rows.NewVersionID(kv.TimeOf(wr.kv).Latest, rows.VersionID{}), 0
 	return wr.commitVersion(ctx, b, key, rec, id, env, cond, func(tx *keyTx) error {
-		// The read lease of src keeps a holder, unless the lease came too late or has expired.
+		// The read lease on src keeps the reference count above zero, unless the lease came too late or has expired.
 		if attempts++; attempts > queueAfter {
 			v, err := wr.kv.Get(ctx, tx.shard(), src.shared.HoldersKey())
 			if errors.Is(err, kv.ErrNotFound) || err == nil && bytes.Equal(v.Data, kv.EncodeCounter(0)) {

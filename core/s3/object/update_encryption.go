@@ -23,8 +23,8 @@ type UpdateEncryptionInput struct {
 	BucketKey              bool
 }
 
-// UpdateEncryption encrypts the data key of an object with another key of the key service. Body, ETag and times do not
-// change, and replicas are not updated.
+// UpdateEncryption encrypts the data key of an object with another key of KMS. Body, ETag and times do not change, and
+// replicas are not updated.
 func (s *Service) UpdateEncryption(ctx context.Context, who iam.Principal, in *UpdateEncryptionInput) error {
 	return failed("object.UpdateEncryption", in.Key, s.updateEncryption(ctx, &who, in))
 }
@@ -92,8 +92,8 @@ func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *
 	})
 }
 
-// mayUpdateEncryption returns an error if the encryption of an object cannot be changed. The messages are those of the
-// API reference.
+// mayUpdateEncryption returns an error if the encryption of an object cannot be changed. The messages are from the API
+// reference.
 func (tx *keyTx) mayUpdateEncryption(d *rows.Detail) error {
 	switch EncryptionMethod(d.Enc) {
 	case EncryptNone:

@@ -28,7 +28,7 @@ import (
 const (
 	// maxPending is how many actions of an alarm can wait. Beyond that the oldest fail.
 	maxPending = 25
-	// retryFor is how long after a change of state an action is attempted again.
+	// retryFor is how long after a change of state an action is retried.
 	retryFor = time.Hour
 )
 
@@ -41,20 +41,21 @@ type Targets interface {
 // Instances acts on the instances of an author's account. An action is StopInstances, TerminateInstances,
 // RebootInstances or RecoverInstances.
 type Instances interface {
-	// Authorize returns an error of the kind errs.Denied unless the author has the right now.
+	// Authorize returns an error of kind errs.Denied unless the author has the right now.
 	Authorize(ctx context.Context, by iam.Author, action, instance string) error
 	// Perform authorizes an action, and performs it.
 	Perform(ctx context.Context, by iam.Author, action, instance string) error
 }
 
-// Trigger asks for the execution of a scaling policy.
+// Trigger is a request to execute a scaling policy.
 type Trigger struct {
 	Account, Alarm string
 	Action         string // the ARN of the policy, which names Account
 	State          State
-	Datapoints     []float64 // of the evaluation, the oldest first; a state that was set by hand may have none
-	Threshold      float64
-	At             time.Time // of the evaluation
+	// datapoints of the evaluation, the oldest first; a state that was set manually may have none
+	Datapoints []float64
+	Threshold  float64
+	At         time.Time // time of the evaluation
 }
 
 // OnScale sets the function that executes scaling policies. The coordinator calls it when an alarm enters a state that
@@ -107,7 +108,7 @@ func (s *Service) admitActions(ctx context.Context, a *Alarm, by iam.Author) (er
 			if action, instance, err = s.instanceAction(a, arn); err == nil {
 				a.Author, err = &by, s.cfg.Instances.Authorize(ctx, by, action, instance)
 			}
-		case "sns": // as at AWS, the topic need not exist yet
+		case "sns": // as in AWS, the topic need not exist yet
 		case "sqs", "webhook", "nats":
 			if err = s.cfg.Targets.Find(ctx, a.Account, arn); errs.KindOf(err) == errs.NotFound {
 				err = invalid("The action %s names no target that this account may use. The operator creates targets "+
@@ -130,7 +131,7 @@ type pending struct {
 	From   State
 	Status
 	At         time.Time
-	Configured time.Time // of the alarm, when its state changed
+	Configured time.Time // configuration time of the alarm, when its state changed
 }
 
 // planTransition changes the state of an alarm, and makes the actions of the new state due.
@@ -151,7 +152,7 @@ func planTransition(tx table.Tx, a *Alarm, to Status) error {
 	return planActions(tx, a, from.State)
 }
 
-// planActions makes the actions of an alarm's state due.
+// planActions queues the actions for an alarm's current state.
 func planActions(tx table.Tx, a *Alarm, from State) error {
 	if len(a.actionsIn(a.State)) == 0 {
 		return nil
@@ -299,7 +300,7 @@ func (s *Service) executePolicy(ctx context.Context, a *Alarm, policy string, st
 	return (*execute)(ctx, t)
 }
 
-// timeLayout is that of times in notifications and in the data of a state.
+// timeLayout is the timestamp format in notifications and state data.
 const timeLayout = "2006-01-02T15:04:05.000-0700"
 
 // notification returns the message that CloudWatch publishes to an SNS topic.

@@ -4,7 +4,7 @@
 //
 //   - A change of state, its entry in the history and the actions that are due are one commit. Each action is then
 //     attempted at least once, whichever node dies.
-//   - An evaluation that changes nothing writes nothing. If metrics cannot be read, the state stays as it is.
+//   - An evaluation that changes nothing writes nothing. If metrics cannot be read, the state is left unchanged.
 //   - An action on an instance is authorized as the principal who last configured the alarm, both then and when the
 //     action is performed. No action reaches another account.
 //
@@ -16,9 +16,9 @@
 //	alarm.r<account><name>\0<name>  the second alarm is composite, and refers to the first
 //	alarm.n<account>               the number of alarms
 //
-// # What it may not know
+// # Out of scope
 //
-// The package knows no protocol, and not what a scaling policy does.
+// The package is independent of wire protocols and of how scaling policies work.
 package alarm
 
 import (
@@ -45,18 +45,18 @@ const (
 	Insufficient State = "INSUFFICIENT_DATA"
 )
 
-// NotFound is the reason of the error for an alarm that does not exist.
+// NotFound is the error reason for an alarm that does not exist.
 const NotFound errs.Reason = "ResourceNotFound"
 
-// Definition is what the owner of an alarm configures.
+// Definition is the user-supplied configuration of an alarm.
 type Definition struct {
 	Name        string
 	Description string `json:",omitempty"`
-	// Composite, unless nil, takes the place of the fields from Queries to LowSamples.
+	// Composite, unless nil, replaces the fields from Queries to LowSamples.
 	Composite *Composite `json:",omitempty"`
 	// Queries has exactly one query that is not hidden. All have the same period: 10, 20, 30 or a multiple of 60.
 	Queries []metric.Query
-	// AsList says that a single metric was given as a list of queries, and is shown so.
+	// AsList indicates that a single metric was given as a list of queries, and is shown so.
 	AsList bool `json:",omitempty"`
 	// Comparison is GreaterThanThreshold, GreaterThanOrEqualToThreshold, or the same with Less.
 	Comparison        string
@@ -64,7 +64,8 @@ type Definition struct {
 	EvaluationPeriods int
 	DatapointsToAlarm int    `json:",omitempty"` // 0 means EvaluationPeriods
 	MissingData       string `json:",omitempty"` // breaching, notBreaching, ignore, or by default missing
-	LowSamples        string `json:",omitempty"` // of percentiles: ignore, or by default evaluate
+	// how percentile alarms treat low sample counts: ignore, or evaluate (the default)
+	LowSamples string `json:",omitempty"`
 
 	ActionsDisabled bool `json:",omitempty"`
 	// The ARNs of scaling policies, of actions on an instance, and of targets of package delivery.
@@ -77,7 +78,7 @@ type Alarm struct {
 	Account    string
 	Tags       map[string]string `json:",omitempty"`
 	Configured time.Time
-	// Author has last configured the alarm. It is nil unless the alarm has an action on an instance.
+	// Author is the principal who last configured the alarm. It is nil unless the alarm has an action on an instance.
 	Author *iam.Author `json:",omitempty"`
 	Status
 	Changed     time.Time   // when the alarm got its state

@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Store     kv.Store
 	Region    string
@@ -65,7 +65,7 @@ func (s *Service) Get(ctx context.Context, account, name string) (a *Alarm, err 
 	return a, err
 }
 
-// Put creates an alarm or replaces its definition. As at AWS, an alarm that exists keeps its state and its tags.
+// Put creates an alarm or replaces its definition. As in AWS, an alarm that exists keeps its state and its tags.
 func (s *Service) Put(ctx context.Context, tx table.Tx, by iam.Author, d Definition, given []tags.Tag) (err error) {
 	a := &Alarm{Definition: d, Account: tx.Account}
 	if a.Tags, err = tagRules.Add(preset.Of(ctx).Tags, given); err != nil {
@@ -133,7 +133,7 @@ func (a *Alarm) EnableActions(tx table.Tx, on bool) error {
 	return alarms.Put(tx, a.Name, a)
 }
 
-// SetState gives an alarm a state until its next evaluation. If the state changes, its actions are performed.
+// SetState overrides an alarm's state until its next evaluation. If the state changes, its actions are performed.
 func (a *Alarm) SetState(tx table.Tx, to Status) error {
 	switch {
 	case to.ReasonData != "" && !json.Valid([]byte(to.ReasonData)):
@@ -144,7 +144,7 @@ func (a *Alarm) SetState(tx table.Tx, to Status) error {
 	return planTransition(tx, a, to)
 }
 
-// Tag sets some tags of an alarm and removes others.
+// Tag sets the given tags of an alarm and removes others.
 func (a *Alarm) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	if a.Tags, err = tagRules.Add(a.Tags, set); err != nil {
 		return err
@@ -155,8 +155,8 @@ func (a *Alarm) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	return alarms.Put(tx, a.Name, a)
 }
 
-// Each calls f with the selected alarms of an account, in the order of their names, until f returns false. v is a view
-// of the control shard.
+// Each calls f with the selected alarms of an account, sorted by name, until f returns false. v is a view of the
+// control shard.
 func Each(v kv.View, account string, selected table.Range, f func(*Alarm) bool) error {
 	for row, err := range alarms.List(v, account, selected) {
 		if err != nil || !f(row.Record) {

@@ -24,7 +24,7 @@ const maxWait = 10 * time.Second
 
 // cursor is the content of the file that says which records of a directory are delivered.
 type cursor struct {
-	Bytes map[int64]int64 `json:",omitempty"` // by the number of the file
+	Bytes map[int64]int64 `json:",omitempty"` // keyed by the number of the file
 
 	// Earlier versions delivered their files in order, up to this offset in the file with this number.
 	File, Offset int64 `json:",omitempty"`
@@ -106,7 +106,7 @@ func (l *Log) deliverFiles(ctx context.Context, files []*file) error {
 			return err
 		}
 		if len(data) > 0 {
-			lines = append(append(lines, data...), '\n') // a power cut may have torn the last line
+			lines = append(append(lines, data...), '\n') // a power failure may have torn the last line
 		}
 	}
 	if err := deliver(ctx, lines, l.put); err != nil {
@@ -120,7 +120,7 @@ func (l *Log) deliverFiles(ctx context.Context, files []*file) error {
 	return l.writeCursor(files[0].allotment.account.name)
 }
 
-// writeCursor records what is delivered of an account. The caller holds the lock l.delivering.
+// writeCursor records an account's delivery progress. The caller holds the lock l.delivering.
 func (l *Log) writeCursor(name string) error {
 	done := cursor{Bytes: map[int64]int64{}}
 	l.mu.Lock()
@@ -142,7 +142,7 @@ func (l *Log) writeCursor(name string) error {
 
 // deliver stores lines as one object for each account and day.
 func deliver(ctx context.Context, lines []byte, put Put) error {
-	names, records := map[string]string{}, map[string][][]byte{} // by prefix
+	names, records := map[string]string{}, map[string][][]byte{} // keyed by prefix
 	for line := range bytes.Lines(lines) {
 		r, ok := decode(line)
 		if !ok {

@@ -22,15 +22,15 @@ import (
 // adoption.
 type copies struct {
 	disks Disks
-	name  string // of the directory in each of the disks
-	dir   string // that is in use
+	name  string // name of the directory in each of the disks
+	dir   string // directory that is in use
 	disk  diskspace.Disk
 
 	changing lock.Mutex // held while files are changed
 	closed   bool
 
 	mu   sync.Mutex
-	logs map[string]map[string]*Log // by node and name; changed only with both locks
+	logs map[string]map[string]*Log // keyed by node and name; changed only with both locks
 }
 
 // plainName matches the names from another node that may become a part of a path.
@@ -220,7 +220,7 @@ func (c *copies) giveTo(ctx context.Context, node string, own map[string]*Log) e
 	return c.drop(node)
 }
 
-// adopt moves the files of a copy into the log. They keep their allotments, and what is delivered of them.
+// adopt moves the files of a copy into the log. They keep their allotments and delivery progress.
 func (l *Log) adopt(ctx context.Context, from *Log) error {
 	unlock, err := acquire(ctx, l.delivering)
 	if err != nil {

@@ -3,8 +3,8 @@
 //
 // Guarantees:
 //
-//   - A record that was appended survives a process crash. It survives a power cut once [Log.Sync] has returned.
-//     A damaged line loses only its own record.
+//   - A record that was appended survives a process crash. It survives a power failure once [Log.Sync] has returned. A
+//     damaged line loses only its own record.
 //   - When the log is full, a caller can evict only its own records or those of callers who have more, so a flood
 //     cannot erase a quieter caller's history. Rejected, read-only and mutating calls have separate space allotments,
 //     as do small, medium and large records. Rejected calls get the smallest allotment.
@@ -24,7 +24,7 @@ import (
 	"time"
 )
 
-// Record is a call. The fields are those of the CloudTrail User Guide, "Record contents".
+// Record is the audit record of one API call. The fields are from the CloudTrail User Guide, "Record contents".
 type Record struct {
 	Version      string     `json:"eventVersion"`
 	Identity     Identity   `json:"userIdentity"`
@@ -51,7 +51,7 @@ type Record struct {
 	// VPCEndpoint is the gateway endpoint that the call came through. SourceIP is then a private address.
 	VPCEndpoint string `json:"vpcEndpointId,omitempty"`
 
-	// Caller names whose allotment of the account's log the record uses. It is not stored.
+	// Caller identifies the caller whose share of the account's log this record uses. It is not stored.
 	Caller string `json:"-"`
 }
 

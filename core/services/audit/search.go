@@ -8,19 +8,19 @@ import (
 
 // Nodes reaches the logs of the other nodes of a cluster.
 type Nodes interface {
-	// ServeAudit makes serve respond to the requests of other nodes.
+	// ServeAudit registers serve as the handler for other nodes' requests.
 	ServeAudit(serve func(ctx context.Context, request []byte) ([]byte, error))
 	// AskAudits sends a request to all other nodes, and calls accept with one response at a time. It returns how many
 	// nodes have not responded, or have sent a response that accept refused.
 	AskAudits(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
 }
 
-// Source has the records of one node. *Trail and *Log implement it.
+// Source holds the records of one node. *Trail and *Log implement it.
 type Source interface {
 	Lookup(context.Context, Query) (Page, error)
 }
 
-// Search makes the logs of all nodes one log.
+// Search queries the logs of all nodes as if they were one.
 type Search struct {
 	local Source
 	nodes Nodes

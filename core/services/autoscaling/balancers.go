@@ -29,10 +29,10 @@ type Attachment struct {
 	TargetGroup string
 }
 
-// IsClassic reports whether the attachment is that of a classic load balancer.
+// IsClassic reports whether the attachment is to a classic load balancer.
 func (a Attachment) IsClassic() bool { return !strings.HasPrefix(a.Name, "arn:") }
 
-// IsLeaving reports whether the attachment ends when the members have drained.
+// IsLeaving reports whether the attachment will be removed once the members have drained.
 func (a Attachment) IsLeaving() bool { return a.State == removing }
 
 // Attach makes a group register its members with target groups or classic load balancers.
@@ -94,14 +94,15 @@ func (s *Service) AttachmentState(ctx context.Context, g *Group, a Attachment) (
 	return added, ec2policy.StoreFailure(err)
 }
 
-// traffic is what the load balancers of a group have said after its members were registered and deregistered.
+// traffic holds the target states that a group's load balancers reported after registration and deregistration.
 type traffic struct {
-	states  map[string]map[string]string // by attachment and instance; an instance without a state is not registered
-	refused map[string]string            // why an instance could not be registered
-	err     error                        // if set, nothing is known
+	// keyed by attachment and instance; an instance without a state is not registered
+	states  map[string]map[string]string
+	refused map[string]string // why an instance could not be registered
+	err     error             // if set, nothing is known
 }
 
-// has reports whether a load balancer has a member in one of some states.
+// has reports whether a load balancer has a member in one of the given states.
 func (t *traffic) has(m *Member, states ...string) bool {
 	for _, of := range t.states {
 		if slices.Contains(states, of[m.ID]) {
@@ -111,7 +112,7 @@ func (t *traffic) has(m *Member, states ...string) bool {
 	return false
 }
 
-// syncTargets registers and deregisters the members whose states ask for that. It may be repeated.
+// syncTargets registers and deregisters the members whose states ask for that. It is idempotent.
 func (s *Service) syncTargets(ctx context.Context, g *Group) *traffic {
 	t := &traffic{states: map[string]map[string]string{}, refused: map[string]string{}}
 	moving := g.count(func(m *Member) bool { return m.State == PendingProceed || m.draining() }) > 0
@@ -169,7 +170,7 @@ func (s *Service) syncAttachment(ctx context.Context, g *Group, a Attachment, t 
 	return ec2policy.StoreFailure(err)
 }
 
-// settleAttachments ends the changes of attachments that syncTargets has completed.
+// settleAttachments finalizes the attachment changes that syncTargets has completed.
 func (r *review) settleAttachments() {
 	if r.traffic.err != nil {
 		return

@@ -19,16 +19,17 @@ import (
 // CapacityMetric is recorded for every group with a predictive policy.
 const CapacityMetric = "GroupInServiceCapacity"
 
-// Prediction gives a group, ahead of each hour, the capacity that the same hour has needed on earlier days.
+// Prediction configures predictive scaling: before each hour, the group scales to the capacity that this hour needed on
+// earlier days.
 type Prediction struct {
-	Target                  float64         // of the scaling metric
+	Target                  float64         // target value of the scaling metric
 	Load, Scaling, Capacity []metric.Query  // each has one result; Load is only shown
 	Scales                  bool            // otherwise there is only a forecast
 	Ahead                   int             // seconds
 	Headroom                *int            // if set, the group's maximum rises to this percentage above the forecast
 	Description             json.RawMessage // for the front end
 
-	Floor int       // the present forecast, below which no policy scales in
+	Floor int       // the current forecast, below which no policy scales in
 	Until time.Time // when Floor is computed again
 }
 
@@ -65,7 +66,7 @@ func (g *Group) prediction() *Prediction {
 	return nil
 }
 
-// Forecast is what is expected in an hour.
+// Forecast holds the predicted values for one hour.
 type Forecast struct{ Load, Capacity float64 }
 
 // forecastTimeout limits a call of Forecasts, whose many queries wait for a concurrency slot.
@@ -73,7 +74,7 @@ const forecastTimeout = 20 * time.Second
 
 var errSlowForecast = errors.New("autoscaling: the forecast has taken too long")
 
-// Forecasts returns a forecast for each of some hours, or nil for an hour without data.
+// Forecasts returns a forecast for each of the given hours, or nil for an hour without data.
 func (s *Service) Forecasts(
 	ctx context.Context, account string, p *Prediction, hours []time.Time,
 ) ([]*Forecast, error) {
@@ -140,7 +141,7 @@ func (s *Service) predict(ctx context.Context, g *Group) error {
 	all, failure := s.Forecasts(ctx, g.Account, p, slices.Compact([]time.Time{present, coming}))
 	if failure != nil && errs.KindOf(failure) != errs.Invalid {
 		return failure
-	} else if failure != nil { // the group must not wait for its forecast again and again
+	} else if failure != nil { // the group must not wait for its forecast repeatedly
 		floor = p.Floor
 	}
 	for _, f := range all {

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	maxOverrides, maxRequirements, maxWeight = 40, 4, 999 // as at AWS
-	// maxCandidates is how many of the types that meet some requirements get a dry run.
+	maxOverrides, maxRequirements, maxWeight = 40, 4, 999 // as in AWS
+	// maxCandidates limits how many instance types that match the requirements are tested with a dry run.
 	maxCandidates = 25
 	// maxDryRuns limits the choices of a group times its subnets.
 	maxDryRuns = 500
@@ -38,7 +38,7 @@ type Override struct {
 	Weight       int                        `json:",omitempty"`
 	Template     Launcher                   `json:",omitzero"` // instead of the group's
 	Requirements *instancetype.Requirements `json:",omitempty"`
-	Description  json.RawMessage            `json:",omitempty"` // of Requirements, for the front end
+	Description  json.RawMessage            `json:",omitempty"` // description of Requirements, for the front end
 	// Selected is the type that meets the requirements of the override or of its template. It is set when the group is
 	// configured, so that the group launches no type that its author has not been allowed.
 	Selected string `json:",omitempty"`
@@ -92,8 +92,8 @@ func (l *Launcher) templates() []*Launcher {
 type choice struct {
 	Source                        // pinned
 	from        *Launcher         // one of Launcher.templates
-	kind, image string            // the instance type and the image, unless they are those of the source
-	market      launch.Parameters // nil for that of the source
+	kind, image string            // instance type and image, if they override the source's
+	market      launch.Parameters // nil to use the source's market options
 	reservation launch.Parameters // likewise
 }
 
@@ -103,7 +103,7 @@ func (c choice) matches(m *Member) bool {
 	return m.Source == c.Source && cmp.Or(c.kind, m.Type) == m.Type && cmp.Or(c.image, m.Image) == m.Image
 }
 
-// choices returns each override of a launcher in each of its markets, for the present versions of the templates.
+// choices returns each override of a launcher in each of its markets, for the current versions of the templates.
 func (s *Service) choices(ctx context.Context, account string, l *Launcher) (all []choice, _ error) {
 	pinned, err := s.pin(ctx, account, l.Source)
 	base := choice{Source: pinned, from: l}

@@ -27,7 +27,7 @@ const (
 	testEvent      = "autoscaling:TEST_NOTIFICATION"
 
 	maxTopics = 10
-	// noticeLife is how long a message is attempted again.
+	// noticeLife is how long a message is retried.
 	noticeLife = 2 * time.Hour
 	timeLayout = "2006-01-02T15:04:05.000Z"
 )
@@ -37,7 +37,7 @@ func NotificationTypes() []string {
 	return []string{launchEvent, launchEvent + "_ERROR", terminateEvent, terminateEvent + "_ERROR", testEvent}
 }
 
-// Notification says which events of a group go to a topic.
+// Notification describes which events of a group go to a topic.
 type Notification struct {
 	Topic string
 	Types []string
@@ -45,7 +45,7 @@ type Notification struct {
 
 func (n Notification) name() string { return n.Topic }
 
-// noticeTable has the messages that are yet to be sent, by random names. The commit of an event writes them.
+// noticeTable holds the messages that are yet to be sent, by random names. The commit of an event writes them.
 var noticeTable = table.Table[notice]{Prefix: "scale.n", NoAuthority: true}
 
 type notice struct {
@@ -67,7 +67,7 @@ func (g *Group) newNotice(target, role, what string, message map[string]any) *no
 }
 
 func (e *edit) post(n *notice) {
-	value, _ := noticeTable.Encode(n) // it has only texts and numbers
+	value, _ := noticeTable.Encode(n) // cannot fail: only strings and numbers
 	e.tx.Batch.Put(noticeTable.Key(e.Account, uuid.NewString()), value)
 }
 
@@ -81,7 +81,7 @@ func (s *Service) send(ctx context.Context, n *notice) error {
 	if n.Message["Event"] != nil {
 		n.Message["AutoScalingGroupARN"] = group
 	}
-	body, _ := json.Marshal(n.Message) // it has only texts and numbers
+	body, _ := json.Marshal(n.Message) // cannot fail: only strings and numbers
 	return s.cfg.Notify(ctx, who, n.Target, n.Subject, string(body))
 }
 
@@ -180,12 +180,12 @@ func (e *edit) announceActivities() error {
 	return nil
 }
 
-// actionToken returns the token of a member's present wait for a hook.
+// actionToken returns the token of a member's pending lifecycle action.
 func (e *edit) actionToken(m *Member, hook string) string {
 	return uuid.NewSHA1(uuid.Nil, fmt.Appendln(nil, e.ID, m.ID, hook, m.Since.UnixMilli())).String()
 }
 
-// announceAction tells the target of a hook that a member has begun to wait.
+// announceAction notifies a lifecycle hook's target of a new pending action.
 func (e *edit) announceAction(m *Member, h Hook) {
 	inside, outside := "AutoScalingGroup", "EC2"
 	if m.Reused || m.FromPool && h.Transition == OnLaunch {

@@ -46,7 +46,7 @@ type Policy struct {
 	Disabled        bool
 
 	AdjustmentType string
-	MinMagnitude   *int // of a change by percent
+	MinMagnitude   *int // minimum size of a change by percent
 	Adjustment     *int // simple scaling
 	Cooldown       *int // simple scaling
 	Steps          []Step
@@ -70,7 +70,7 @@ func (s Step) bounds() (lower, upper float64) {
 	return *cmp.Or(s.Lower, new(math.Inf(-1))), *cmp.Or(s.Upper, new(math.Inf(1)))
 }
 
-// Tracking keeps a metric near a target.
+// Tracking configures a target tracking policy.
 type Tracking struct {
 	Target      float64
 	NoScaleIn   bool

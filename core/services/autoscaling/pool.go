@@ -17,7 +17,7 @@ import (
 // The states of the instances in a warm pool.
 const poolRunning, poolStopped, poolHibernated = "Running", "Stopped", "Hibernated"
 
-// WarmPool keeps instances that have booted once, for the next scale-out.
+// WarmPool configures a pool of pre-initialized instances for faster scale-out.
 type WarmPool struct {
 	Min         int
 	MaxPrepared *int   // the size of the pool and the desired capacity together; nil or -1 means the group's maximum
@@ -86,7 +86,7 @@ func (s *Service) DeletePool(ctx context.Context, ref Ref, force bool) error {
 // IsWarm reports whether the member is listed with the warm pool instead of the group.
 func (m *Member) IsWarm() bool { return m.Warm != "" }
 
-// pooled reports whether the member counts for the size of the warm pool.
+// pooled reports whether the member counts toward the size of the warm pool.
 func (m *Member) pooled() bool { return m.IsWarm() && (!m.terminating() || m.Reused) }
 
 // LifecycleState returns the state as the API names it.
@@ -177,7 +177,7 @@ func (r *review) advanceWarm(m *Member, i *records.Instance) (err error) {
 	case m.Warm == poolRunning || i.State == records.Stopped:
 		r.enter(m, InPool)
 		r.report(m, successful, "")
-	case i.NoStop: // it protects only from calls of EC2
+	case i.NoStop: // stop protection applies only to EC2 API calls
 		return r.tx.UpdateInstance(m.ID, func(i *records.Instance) error {
 			i.NoStop = false
 			return nil

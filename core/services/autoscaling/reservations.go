@@ -9,7 +9,7 @@ import (
 
 const reservationsOnly, reservationsFirst = "capacity-reservations-only", "capacity-reservations-first"
 
-// Reservations says which capacity reservations the On-Demand Instances of a group use.
+// Reservations describes which capacity reservations the On-Demand Instances of a group use.
 type Reservations struct {
 	Preference string   // none, reservationsOnly, reservationsFirst; anything else leaves the choice to the template
 	IDs        []string `json:",omitempty"` // without any, all open reservations
@@ -24,8 +24,8 @@ func (r Reservations) check() error {
 		asInvalid("", ids.Require(ids.CapacityReservation, r.IDs...)))
 }
 
-// attempts returns the CapacityReservationSpecification of each way to launch, the preferred first. nil is that of the
-// template.
+// attempts returns the CapacityReservationSpecification of each way to launch, the preferred first. nil means the
+// template's setting.
 func (r Reservations) attempts() (all []launch.Parameters) {
 	const preference = "CapacityReservationPreference"
 	switch {

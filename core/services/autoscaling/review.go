@@ -25,7 +25,7 @@ const (
 type review struct {
 	*edit
 	traffic  *traffic
-	current  Source // what the group's own source stands for; zero if that template is deleted
+	current  Source // the group's source, resolved to a version; zero if that template is deleted
 	alarm    string // an alarm of the active refresh that is in the state ALARM
 	hosts    map[string]*records.Host
 	healthy  map[string]bool // see healthMemo
@@ -143,7 +143,7 @@ func (r *review) shutDown(m *Member, i *records.Instance) error {
 	}
 	r.terminated = append(r.terminated, m.ID)
 	return r.tx.UpdateInstance(m.ID, func(i *records.Instance) error {
-		i.NoTerminate, i.NoStop = false, false // as at AWS, these protect only from calls of EC2
+		i.NoTerminate, i.NoStop = false, false // as in AWS, these protect only from calls of EC2
 		_, err := i.Terminate(r.tx.Now, false)
 		return err
 	})
@@ -220,8 +220,8 @@ func (r *review) checkHealth(m *Member, i *records.Instance) (string, error) {
 	return r.checkBalancers(m, i), nil
 }
 
-// afterGrace reports whether the grace period of a member has ended. It begins again when the server starts the
-// instance again, as after the reopening of its account. With a nil instance, that is left out.
+// afterGrace reports whether the grace period of a member has ended. It restarts when the server starts the instance
+// again, as after the reopening of its account. With a nil instance, restarts are ignored.
 func (r *review) afterGrace(m *Member, i *records.Instance) bool {
 	since := m.Since
 	if i != nil && records.Time(i.Launched).After(since) {
@@ -230,7 +230,7 @@ func (r *review) afterGrace(m *Member, i *records.Instance) bool {
 	return m.inService() && r.due(since.Add(seconds(r.GracePeriod)))
 }
 
-// checkBalancers is like checkHealth, for the health checks of balancers.
+// checkBalancers is like checkHealth, for the health checks of load balancers.
 func (r *review) checkBalancers(m *Member, i *records.Instance) string {
 	switch {
 	case !r.checks("ELB"):
@@ -248,7 +248,7 @@ func (r *review) serving(m *Member) bool {
 		r.traffic.err == nil && !r.traffic.has(m, balancer.Initial, balancer.Unhealthy, balancer.Unavailable))
 }
 
-// ready reports whether a member can take the place of another, given a warmup in seconds.
+// ready reports whether a member can replace another, given a warmup in seconds.
 func (r *review) ready(m *Member, warmup int) bool {
 	if !m.inService() || !r.due(m.Since.Add(seconds(warmup))) {
 		return false

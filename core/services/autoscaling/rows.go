@@ -55,7 +55,7 @@ func Declaration() table.Declaration {
 		table.Declaration{Prefixes: []string{membership.RowPrefix}, Authority: table.NoAuthority(membership.RowPrefix)})
 }
 
-// readGroup returns a group with its members, or an error of the kind errs.NotFound.
+// readGroup returns a group with its members, or an error of kind errs.NotFound.
 func (s *Service) readGroup(v kv.View, ref Ref) (*Group, error) {
 	g, revision, err := groupTable.Read(v, ref.Account, ref.Name)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *Service) readGroup(v kv.View, ref Ref) (*Group, error) {
 	return g, s.members.load(v, g)
 }
 
-// Selection selects records of an account, in the order of their names.
+// Selection selects records of an account, sorted by name.
 type Selection struct {
 	Account string
 	Names   []string // none means all
@@ -113,8 +113,8 @@ type edit struct {
 	before []byte // the row of the group
 
 	lastStored uint64             // the number of the newest activity before the change
-	added      []*Activity        // those after lastStored
-	progress   map[uint64]outcome // of activities, by their numbers
+	added      []*Activity        // activities newer than lastStored
+	progress   map[uint64]outcome // progress of activities, by their numbers
 	removed    bool
 }
 

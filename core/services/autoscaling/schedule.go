@@ -29,7 +29,7 @@ type Schedule struct {
 	Next       time.Time // the next run; a request may leave it zero if there is a recurrence
 	End        time.Time // zero means never
 	Recurrence string    // five fields of cron; empty for a single run
-	TimeZone   string    // of the recurrence; empty means UTC
+	TimeZone   string    // time zone of the recurrence; empty means UTC
 }
 
 // recurrence returns a function that gives the run after a time, or zero if there is none.
@@ -122,7 +122,7 @@ func (r *review) runSchedules() {
 		}
 		run := *a
 		a.Next = time.Time{}
-		if after, err := a.recurrence(); err == nil { // PutSchedule has checked it
+		if after, err := a.recurrence(); err == nil { // already validated by PutSchedule
 			a.Next = after(r.now.Add(-min(r.now.Sub(run.Next), catchUp)))
 			for ; !a.Next.IsZero() && r.due(a.Next); a.Next = after(a.Next) {
 				run.Next = a.Next

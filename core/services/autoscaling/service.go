@@ -29,7 +29,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Region    string
 	Store     kv.Store
@@ -50,8 +50,8 @@ type Config struct {
 	Notify func(ctx context.Context, who iam.Principal, arn, subject, body string) error
 }
 
-// Service keeps the groups and launch configurations of all accounts. It is safe for concurrent use. Its errors have
-// the codes of Auto Scaling as their reasons. A group that does not exist is an error of the kind errs.NotFound.
+// Service manages the groups and launch configurations of all accounts. It is safe for concurrent use. Its errors have
+// the Auto Scaling codes as their reasons. A group that does not exist is an error of kind errs.NotFound.
 type Service struct {
 	cfg       Config
 	gauges    gauges
@@ -69,7 +69,7 @@ func NewService(cfg Config) *Service {
 	return s
 }
 
-// ARN returns the ARN of a resource of a kind such as "autoScalingGroup". An empty id stands for a future resource.
+// ARN returns the ARN of a resource of a kind such as "autoScalingGroup". An empty id means a future resource.
 func (s *Service) ARN(account, kind, id, path string) string {
 	return arn.Format("autoscaling", s.cfg.Region, account, kind+":"+cmp.Or(id, "*")+":"+path)
 }
@@ -131,7 +131,7 @@ type Creation struct {
 	Configuration *LaunchConfiguration
 }
 
-// Create creates a group, if the caller may launch what the group will.
+// Create creates a group, if the caller is authorized to launch its instances.
 func (s *Service) Create(ctx context.Context, caller ec2policy.Caller, c Creation) error {
 	if c.Launch == nil {
 		return Invalid("Valid requests must contain either LaunchTemplate, LaunchConfigurationName, InstanceId " +
@@ -145,7 +145,7 @@ func (s *Service) Create(ctx context.Context, caller ec2policy.Caller, c Creatio
 		return err
 	}
 	err = s.update(ctx, caller.AccountID, func(tx *records.Tx) error { return s.create(ctx, tx, caller, c) })
-	if err == nil { // as at AWS, the role exists from now on; if it cannot be created, the first launch says why
+	if err == nil { // as in AWS, the role exists from now on; if it cannot be created, the first launch says why
 		_, _ = s.linkedRole(ctx, caller.AccountID, "")
 	}
 	return err
@@ -217,7 +217,7 @@ func (s *Service) apply(ctx context.Context, e *edit, caller ec2policy.Caller, u
 	return cmp.Or(e.checkCombination(&e.Launcher), e.checkCombination(e.launcher()))
 }
 
-// applyLaunch changes what and where a group launches.
+// applyLaunch updates a group's launch settings and placement.
 func (s *Service) applyLaunch(ctx context.Context, e *edit, caller ec2policy.Caller, u Update) (err error) {
 	if r := e.refresh(); r != nil && r.Desired != nil {
 		return Invalid("An active instance refresh with a desired configuration exists. The group's launch settings " +
@@ -418,8 +418,8 @@ func (s *Service) Untag(ctx context.Context, caller ec2policy.Caller, given map[
 	})
 }
 
-// changeTags calls f for each group. The tags that propagate are part of a launch, and the group launches by its role.
-// So whoever changes those tags must be allowed the launch with them.
+// changeTags calls f for each group. The tags that propagate are part of a launch, and the group launches with its
+// role. So a caller who changes those tags must be authorized to launch with them.
 func (s *Service) changeTags(
 	ctx context.Context, caller ec2policy.Caller, given map[Ref][]Tag, f func(*edit) error,
 ) error {

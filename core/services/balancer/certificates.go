@@ -24,11 +24,11 @@ const (
 	maxChainBytes = 64 << 10
 )
 
-// Certificate is a certificate that was imported by the API of ACM.
+// Certificate is a certificate that was imported by the ACM API.
 type Certificate struct {
 	ID                string // a UUID
 	Body, Chain       string // PEM; the chain may be empty
-	SealedKey         []byte // its context is the key of the row
+	SealedKey         []byte // the row key is its encryption context
 	Created, Imported time.Time
 	Tags              Tags `json:",omitempty"`
 }
@@ -92,12 +92,12 @@ func (tx *Tx) Certificate(arn string) (c *Certificate, err error) {
 	return c, err
 }
 
-// Certificates is like [Tx.Balancers], for imported certificates in the order of their IDs.
+// Certificates is like [Tx.Balancers], for imported certificates, sorted by ID.
 func (tx *Tx) Certificates(after string, limit int) (page []*Certificate, next string, err error) {
 	return list(tx, &certificateTable, "", after, limit)
 }
 
-// Import gives c a body, a chain and a private key in PEM, and stores c. A c without an ID is a new certificate.
+// Import sets c's certificate, chain and private key from PEM, and stores c. A c without an ID is a new certificate.
 // Balancers that use the certificate get the new one.
 func (tx *Tx) Import(c *Certificate, body, chain string, key iam.Secret) error {
 	c.Body, c.Chain, c.Imported = body, chain, tx.now

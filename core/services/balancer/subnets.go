@@ -115,7 +115,8 @@ func (tx *Tx) SecurityGroupName(b *Balancer) string {
 	return ""
 }
 
-// planInterfaces adds the changes of a load balancer's interfaces to the commit. An absent balancer is the zero value.
+// planInterfaces adds the changes of a load balancer's interfaces to the commit. An absent load balancer is the zero
+// value.
 func (tx *Tx) planInterfaces(old, b *Balancer) error {
 	switch both := old.ID == b.ID; {
 	case equal(old.frontend(), b.frontend()):
@@ -165,7 +166,7 @@ func (tx *Tx) ElasticIP(s Subnet) string {
 	return ""
 }
 
-// fromNetwork gives an error of package network, which has a code of EC2, the code of Elastic Load Balancing.
+// fromNetwork translates an EC2 error code from package network to the Elastic Load Balancing code.
 func fromNetwork(err error) error {
 	e, ok := errors.AsType[*errs.E](err)
 	if !ok || e.Reason == "" {

@@ -23,8 +23,8 @@ import (
 type Query struct {
 	Name         string // as in a zone file
 	Type         uint16
-	Account, VPC string // of the client; empty outside of the VPCs
-	// Balancer returns the addresses for a balancer.AliasTarget's name.
+	Account, VPC string // the client's account and VPC; empty outside any VPC
+	// Balancer returns the addresses for the name in a [balancer.AliasTarget].
 	Balancer func(name string) ([]netip.Addr, error)
 }
 
@@ -34,7 +34,7 @@ const (
 	workOfSeek    = 256
 	maxAliases    = 8  // in a chain
 	maxMultivalue = 8  // records in a response
-	aliasTTL      = 60 // seconds, for balancers and websites
+	aliasTTL      = 60 // seconds, for load balancers and websites
 )
 
 var errTooComplex = errors.New("hostedzone: the aliases of the name form a loop, or are too many")
@@ -73,7 +73,7 @@ func (s *Service) Resolve(ctx context.Context, q Query) (_ *dns.Msg, err error) 
 	return m, l.err
 }
 
-// respond follows RFC 1034, section 4.3.2, and RFC 4592 for wildcards.
+// respond builds the response according to RFC 1034, section 4.3.2, and RFC 4592 for wildcards.
 func (l *lookup) respond(name Name) *dns.Msg {
 	if m := l.referral(name); m != nil {
 		return m
@@ -119,7 +119,7 @@ func (l *lookup) referral(name Name) *dns.Msg {
 	return m
 }
 
-// spend counts work, and reports whether the lookup may continue.
+// spend charges the lookup's work limit, and reports whether the lookup may continue.
 func (l *lookup) spend(work int, err error) bool {
 	if l.work += work; l.work > maxWork {
 		err = errTooComplex
@@ -128,7 +128,7 @@ func (l *lookup) spend(work int, err error) bool {
 	return l.err == nil
 }
 
-// Get is that of the view, and counts the work.
+// Get reads from the view and charges the work limit.
 func (l *lookup) Get(key []byte) (kv.Value, error) {
 	v, err := l.View.Get(key)
 	l.spend(workOfSeek+len(v.Data), nil)
@@ -185,7 +185,7 @@ func shuffled[T any](all []T) []T {
 	return all
 }
 
-// values returns the values of a set that is no alias within the zone.
+// values returns the values of a set that is not an alias within the zone.
 func (l *lookup) values(r *RecordSet) (all []string) {
 	if r.Alias == nil {
 		return r.Values
@@ -203,7 +203,7 @@ func (l *lookup) values(r *RecordSet) (all []string) {
 	return all
 }
 
-// choose applies the routing policy of sets. As at AWS, all sets count as healthy if none is.
+// choose applies the routing policy of sets. As in AWS, all sets count as healthy if none is.
 func (l *lookup) choose(all []*RecordSet, depth int) []*RecordSet {
 	if len(all) < 2 {
 		return all

@@ -49,35 +49,36 @@ type Policy struct {
 	Enabled           bool
 	Created, Modified time.Time
 	Tags              map[string]string
-	Details           json.RawMessage // as the API shows them; Plan is what they mean
+	Details           json.RawMessage // the API representation; Plan is the parsed form
 	Plan
 }
 
-// Plan says what a policy does.
+// Plan describes what a policy does.
 type Plan struct {
 	Images    bool // the backups are images, and not snapshots
 	Instances bool // the targets are instances, and not volumes
-	// Default makes a target of everything that is not excluded and has no recent backup.
-	Default      bool
-	TargetTags   []tags.Tag // a target has one of them
-	ExcludeBoot  bool
-	ExcludeTags  []tags.Tag // of the targets of a default policy, and otherwise of the data volumes of an instance
-	ExcludeTypes []string   // of volumes
+	// Default targets every resource that is not excluded and has no recent backup.
+	Default     bool
+	TargetTags  []tags.Tag // a target has one of them
+	ExcludeBoot bool
+	// exclude tags of the targets of a default policy, and otherwise of the data volumes of an instance
+	ExcludeTags  []tags.Tag
+	ExcludeTypes []string // exclude types of volumes
 	Reboot       bool
 	// ExtendDeletion lets the last backup of a deleted target expire, and all backups of a disabled or deleted policy.
 	ExtendDeletion bool
 	Schedules      []Schedule
 }
 
-// Schedule says when backups are made, and for how long they are kept.
+// Schedule describes when backups are made, and for how long they are kept.
 type Schedule struct {
 	Name         string
 	Timing       Timing
-	Count        int // of backups to keep for each target; 0 if Age applies
+	Count        int // number of backups to keep for each target; 0 if Age applies
 	Age          Period
 	CopyTags     bool
 	Tags         []tags.Tag
-	VariableTags []tags.Tag // whose values are InstanceVariable or TimeVariable
+	VariableTags []tags.Tag // variable tags whose values are InstanceVariable or TimeVariable
 	Copy         *CopyRule  `json:",omitempty"`
 }
 
@@ -87,7 +88,7 @@ const (
 	TimeVariable     = "$(timestamp)"
 )
 
-// CopyRule has each backup of a schedule copied to the paired region.
+// CopyRule copies each of a schedule's backups to the paired region.
 type CopyRule struct {
 	Region    string
 	Encrypted bool
@@ -96,17 +97,17 @@ type CopyRule struct {
 	Retention Period // the zero value keeps the copies, and does not lock them
 }
 
-// Status is what a policy has done, and has yet to do.
+// Status tracks a policy's completed and pending work.
 type Status struct {
 	Runs      int64                // how many have begun, of all schedules
-	Schedules map[string]*progress // by name
+	Schedules map[string]*progress // keyed by name
 	Problem   string               // what has failed in the last attempt
 	NoRole    bool                 // the problem is that the role cannot be assumed
 }
 
 // progress is the state of a schedule.
 type progress struct {
-	Timing  Timing    // from which Next follows
+	Timing  Timing    // the timing from which Next was computed
 	Anchor  time.Time // from which intervals count
 	Next    time.Time
 	Run     int64 // the number of the last run
@@ -114,7 +115,8 @@ type progress struct {
 	Waiting []string // the targets of that run that have no complete backup yet
 }
 
-// expiry has backups deleted whose policy is not in this region: it is in the paired region, or was deleted.
+// expiry schedules the deletion of backups whose policy is not in this region: it is in the paired region, or was
+// deleted.
 type expiry struct {
 	Role   string
 	Source string // the region of the policy
@@ -152,7 +154,7 @@ func StatusOf(r table.Reader, account, id string) (*Status, error) {
 	return status, err
 }
 
-// defaults has the ids of the default policies, by defaultName.
+// defaults holds the ids of the default policies, by defaultName.
 var defaults = table.Table[string]{Prefix: "dlm.d", NoAuthority: true}
 
 func (p *Plan) defaultName() string {
@@ -162,7 +164,7 @@ func (p *Plan) defaultName() string {
 	return "volumes"
 }
 
-// Create gives a policy its id, and stores it.
+// Create assigns a policy an ID, and stores it.
 func Create(tx table.Tx, p *Policy) error {
 	p.ID = cmp.Or(p.ID, ids.New(policyKind))
 	if p.Default {

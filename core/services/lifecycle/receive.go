@@ -42,7 +42,7 @@ func (in *copyRequest) valid() bool {
 type receiver struct {
 	actor
 	expiry
-	copies  map[string][]*part // by their originals; an image comes before its snapshots
+	copies  map[string][]*part // keyed by their originals; an image comes before its snapshots
 	pending int
 	changed bool // a copy has begun or has ended
 }
@@ -91,7 +91,7 @@ func (s *Service) receive(
 	})
 }
 
-// follow takes the next step of an order, and returns its state.
+// follow advances a copy order by one step, and returns its state.
 func (r *receiver) follow(ctx context.Context, o *order) (string, error) {
 	if o.Rule.Region != r.cfg.Region {
 		return "", Invalidf("The paired region is %s, not %s.", r.cfg.Region, errs.Clip(o.Rule.Region))
@@ -106,7 +106,7 @@ func (r *receiver) follow(ctx context.Context, o *order) (string, error) {
 	case slices.ContainsFunc(parts, (*part).complete) && time.Since(parts[0].created) < time.Hour:
 		// Each attempt at such an image leaves locked snapshots, so attempts are rare.
 		return "", errs.New(errs.Internal, "", "%s", parts[0].failure)
-	default: // the next request begins again
+	default: // the next request restarts
 		if err := r.remove(ctx, slices.DeleteFunc(slices.Clone(parts), (*part).complete)); err != nil {
 			return "", err
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Region  string
 	Tables  table.Store
@@ -28,7 +28,7 @@ type Config struct {
 	Regions *region.Service
 	// Unreachable reports whether a host does not respond.
 	Unreachable func(host string) bool
-	// EC2 performs an action of EC2 for a principal. The error of a refused request has the kind errs.Invalid, or
+	// EC2 performs an EC2 action for a principal. The error of a refused request has the kind errs.Invalid, or
 	// errs.Limit for a quota, and its code as the reason.
 	EC2 func(ctx context.Context, who iam.Principal, action string, parameters map[string]string) error
 }
@@ -87,7 +87,7 @@ func (s *Service) watch(prefix string) controller.Source[string] {
 	})
 }
 
-// actor makes the calls of a policy.
+// actor makes API calls on behalf of a policy.
 type actor struct {
 	*Service
 	account, role string
@@ -105,10 +105,10 @@ func (a *actor) assumeRole(ctx context.Context) (iam.Principal, error) {
 	return session.Principal, err
 }
 
-// parameters are those of an action of EC2.
+// parameters holds the request parameters of an EC2 action.
 type parameters map[string]string
 
-// tag gives tags to the new resources of some types.
+// tag adds tags for new resources of the given types.
 func (p parameters) tag(list []tags.Tag, resourceTypes ...string) {
 	for n, resourceType := range resourceTypes {
 		for m, t := range list {

@@ -28,7 +28,7 @@ func (p Period) Valid() bool {
 
 func (p Period) after(t time.Time) time.Time { return t.UTC().AddDate(0, p.Months, p.Days) }
 
-// Timing says when a schedule runs, in UTC. It has Hours or Cron.
+// Timing describes when a schedule runs, in UTC. It has Hours or Cron.
 type Timing struct {
 	Hours int
 	At    string // with Hours, the time of one of the runs, as hh:mm; empty means that the first run is at once
@@ -84,8 +84,8 @@ var (
 	weekdayNumber  = regexp.MustCompile(`/?\d+`)
 )
 
-// parseCron translates an expression of AWS to a standard schedule, which is nil if the expression is invalid. onDay
-// stands for L and #, which the standard lacks.
+// parseCron translates an AWS cron expression to a standard schedule, which is nil if the expression is invalid. onDay
+// implements L and #, which the standard lacks.
 func parseCron(text string) (_ cron.Schedule, onDay func(time.Time) bool) {
 	fields := cronFields.FindStringSubmatch(text)
 	if fields == nil || (fields[3] == "?") == (fields[5] == "?") {

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	maxFilters, maxRegexFilters, maxDimensions = 100, 5, 3 // as at AWS
+	maxFilters, maxRegexFilters, maxDimensions = 100, 5, 3 // as in AWS
 	// The filters may work for maxMatchTime on a batch, and keep maxPoints pairs of a series and a minute.
 	maxMatchTime, maxPoints = 10 * time.Second, 10_000
 )
@@ -59,7 +59,7 @@ type matcher struct {
 	*Filter
 	parsed *pattern.Pattern
 	value  func(*pattern.Message) string
-	names  []string // of the dimensions
+	names  []string // names of the dimensions
 	fields []func(*pattern.Message) string
 }
 
@@ -84,7 +84,7 @@ func (f *Filter) compile() (*matcher, error) {
 	return m, nil
 }
 
-// series returns the dimensions with some values, and whether CloudWatch can have that series.
+// series returns the dimensions with the given values, and whether CloudWatch can have that series.
 func (m *matcher) series(values [maxDimensions]string) ([]metric.Dimension, bool) {
 	q := metric.Stat{Namespace: m.Namespace, Name: m.Metric, Statistic: "Sum", Period: 60}
 	for i, name := range m.names {
@@ -145,7 +145,7 @@ type point struct {
 
 type points map[point]metric.Distribution
 
-// add adds what a filter finds in an event.
+// add accumulates the values that a filter extracts from an event.
 func (all points) add(m *matcher, at int64, message *pattern.Message) {
 	p := point{filter: m, minute: at / 60_000}
 	x, ok := opt.Value(m.Default), m.Default != nil

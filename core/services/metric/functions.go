@@ -99,7 +99,7 @@ func partOfTime(function string, t time.Time) int {
 	return int(t.Unix())
 }
 
-// pick evaluates the functions that select among the members of an array. It may change all.
+// pick evaluates the functions that select among the elements of an array. It may modify the slice all.
 func (p *parser) pick(function string, all []Series, args []operand) operand {
 	index := func(arg int) int { // a missing argument means the end
 		if arg >= len(args) || !(args[arg].number < float64(len(all))) {
@@ -243,7 +243,7 @@ func (p *parser) fill(o, filler operand) operand {
 	})
 }
 
-// PeriodOf returns the longest period of some queries in seconds, or 0 if none has a period.
+// PeriodOf returns the longest period of the given queries in seconds, or 0 if none has a period.
 func PeriodOf(queries []Query) (seconds int) {
 	for _, q := range queries {
 		seconds = max(seconds, q.Period)
@@ -254,7 +254,7 @@ func PeriodOf(queries []Query) (seconds int) {
 	return seconds
 }
 
-// choose is the function IF. As at AWS, a missing value gives 0 in the second argument, and no value in the third.
+// choose is the function IF. As in AWS, a missing value gives 0 in the second argument, and no value in the third.
 func choose(args []operand) operand {
 	if args[0].kind == scalar && args[0].number != 0 {
 		return args[1]
@@ -273,7 +273,7 @@ func choose(args []operand) operand {
 	})
 }
 
-// metrics returns the queries that are no expressions and whose IDs contain a text.
+// metrics returns the queries that are not expressions and whose IDs contain a text.
 func (p *parser) metrics(text string) operand {
 	all := operand{kind: array}
 	for i := range p.queries {

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	pageSize = 500 // metrics, as at AWS
+	pageSize = 500 // metrics, as in AWS
 	// pageRows is how many rows one page may read. A filter that matches little can give an empty page with a token.
 	pageRows = 20_000
 )
@@ -47,7 +47,7 @@ func (f *Filter) matches(source *Source) bool {
 
 // position is the content of a token: the first metric of the next page.
 type position struct {
-	Source []byte // what the keys of the source's listings begin with
+	Source []byte // key prefix of the source's listings
 	Name   string
 }
 

@@ -22,7 +22,7 @@ type Stat struct {
 	Period          int         // seconds: 1, 5, 10, 20, 30 or a multiple of 60
 }
 
-// Check returns an error of the kind errs.Invalid if a field is not valid.
+// Check returns an error of kind errs.Invalid if a field is not valid.
 func (q *Stat) Check() error {
 	if _, ok := (&Distribution{Count: 1}).Statistic(q.Statistic); !ok && !IsExtended(q.Statistic) {
 		return invalid(InvalidValue, "The statistic %s is not supported. This server has SampleCount, Sum, Average, "+
@@ -40,16 +40,16 @@ func checkPeriod(seconds int) error {
 
 // Point is the data of one period and one unit.
 type Point struct {
-	Time int64 // the start of the period, in seconds since 1970
+	Time int64 // the start of the period, in Unix seconds
 	Unit string
 	Data Distribution
 }
 
-// visitor receives data with its time in seconds since 1970.
+// visitor receives data with its time in Unix seconds.
 type visitor func(at int64, unit string, d Distribution)
 
-// Read returns the data from start to before end, both in seconds since 1970, sorted by time. The first period begins
-// at start. Periods without data are left out. The points have percentiles only if the statistic of q is extended.
+// Read returns the data from start to before end, both in Unix seconds, sorted by time. The first period begins at
+// start. Periods without data are omitted. The points have percentiles only if the statistic of q is extended.
 func (s *Store) Read(ctx context.Context, account string, q *Stat, start, end int64) ([]Point, error) {
 	return (&reader{Store: s}).read(ctx, account, q, start, end)
 }
@@ -57,7 +57,7 @@ func (s *Store) Read(ctx context.Context, account string, q *Stat, start, end in
 // A read may hold maxHeld bins in memory, which take 32 MiB. A point counts as pointBins bins besides its own.
 const maxHeld, pointBins = 2 << 20, 10
 
-// reader reads metrics one after the other.
+// reader reads metrics sequentially.
 type reader struct {
 	*Store
 	held  int // bins, by the current read
@@ -110,7 +110,7 @@ func (s *reader) read(ctx context.Context, account string, q *Stat, start, end i
 	return points, err
 }
 
-// readSeconds reads the data of high resolution, and the data of those minutes that have none.
+// readSeconds reads high-resolution data, and falls back to per-minute data where there is none.
 func (s *reader) readSeconds(ctx context.Context, source *Source, q *Stat, start, end int64, visit visitor) error {
 	var minutes []Point // read first, so that the seconds of a concurrent Put are known if its minute is
 	err := s.readCustom(ctx, minuteRows, source, q.Name, start, end, func(at int64, unit string, d Distribution) {
@@ -169,7 +169,7 @@ func (s *reader) readRecorded(ctx context.Context, source *Source, name string, 
 	return err
 }
 
-// scan reads the rows of a series or a lane from the shard of its owner. suffix is what a key has after the time.
+// scan reads the rows of a series or a lane from the shard of its owner. suffix is the part of the key after the time.
 func (s *reader) scan(
 	ctx context.Context, owner string, f family, stream []byte, start, end int64,
 	row func(at int64, suffix, data []byte) error,

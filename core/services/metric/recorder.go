@@ -24,7 +24,7 @@ const (
 	Delay = 15 * time.Second
 	// spread is the time over which the nodes of a cluster spread their deliveries.
 	spread = 10 * time.Second
-	// stepTimeout is for all collectors of a minute, and again for the delivery.
+	// stepTimeout limits each minute's collection, and separately its delivery.
 	stepTimeout = 25 * time.Second
 	// maxWaitingBytes limits the blocks that wait for a store that cannot be reached. The oldest are dropped.
 	maxWaitingBytes = 32 << 20
@@ -32,10 +32,10 @@ const (
 	reportListings, reportBytes = 500, 512 << 10
 )
 
-// RecorderConfig holds what a Recorder needs.
+// RecorderConfig holds the dependencies and settings of a Recorder.
 type RecorderConfig struct {
 	Node    string
-	Store   kv.Store // only for the time, and to know whether the server is a node of a cluster
+	Store   kv.Store // only for the time, and to know whether the server is a cluster node
 	Deliver Deliver
 	Logger  *slog.Logger
 	Metrics *controller.Metrics // may be nil
@@ -45,7 +45,7 @@ type RecorderConfig struct {
 // Record and Collect do nothing on a nil *Recorder.
 type Recorder struct {
 	cfg RecorderConfig
-	// phase shifts the periodic work of this node against that of other nodes.
+	// phase staggers this node's periodic work relative to other nodes.
 	phase time.Duration
 	usage meter.Tally
 
@@ -55,7 +55,7 @@ type Recorder struct {
 	blocks     []Block          // closed, the oldest first
 	listings   map[hash]Listing // not yet delivered
 	listed     map[sourceNames]struct{}
-	until      int64 // of the listings in listed
+	until      int64 // expiry of the entries in listed
 }
 
 type blockSlot struct {
@@ -93,9 +93,9 @@ func (r *Recorder) FlushUsage(ctx context.Context) error {
 	})
 }
 
-// Record notes values of a source for the minute that includes at, which must not be in the future. The namespace must
-// be [Reserved]. Record does no I/O and retains no slice. Readers merge all records of a source and a minute, from all
-// nodes. Each call takes space in the metadata store, so callers sum up events themselves, and record about once a
+// Record records values of a source for the minute that includes at, which must not be in the future. The namespace
+// must be [Reserved]. Record does no I/O and retains no slice. Readers merge all records of a source and a minute, from
+// all nodes. Each call takes space in the metadata store, so callers sum up events themselves, and record about once a
 // minute.
 func (r *Recorder) Record(source Source, at time.Time, values ...Value) {
 	if r == nil {

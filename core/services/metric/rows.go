@@ -36,7 +36,7 @@ func (f family) span() int64 {
 	return int64(day / time.Second)
 }
 
-// oldest returns the earliest time that can be read, in seconds since 1970.
+// oldest returns the earliest time that can be read, in Unix seconds.
 func (f family) oldest() int64 { return f.oldestAt(time.Now()) }
 
 func (f family) oldestAt(now time.Time) int64 {
@@ -46,7 +46,7 @@ func (f family) oldestAt(now time.Time) int64 {
 	return now.Add(-Retention).Unix()
 }
 
-// prefix returns what the keys of a series or a lane have in common during the span that includes a time.
+// prefix returns the key prefix of a series or lane for the span that contains the given time.
 func (f family) prefix(stream []byte, at int64) []byte {
 	return append(keys.AppendUint32([]byte(f), uint32(at/f.span())), stream...)
 }
@@ -85,11 +85,11 @@ func below(prefix []byte) kv.ScanOptions {
 	return kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)}
 }
 
-// Listing says which metrics a source has.
+// Listing describes which metrics a source has.
 type Listing struct {
 	Source
 	Names []string
-	Until int64 // seconds since 1970; the metrics have no later data
+	Until int64 // Unix seconds; the metrics have no later data
 }
 
 // encode puts Until first, because most readers need nothing else.

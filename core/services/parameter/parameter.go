@@ -6,10 +6,10 @@
 //   - Every value is sealed with the master key. A SecureString is also encrypted with a KMS key, which the caller must
 //     be allowed to use, and is bound to the ARN of its parameter.
 //
-// # What it may not know
+// # Out of scope
 //
-// Any protocol, and who may call an action: the front end asks IAM about that. The public parameters that name images
-// are not stored here.
+// Wire protocols and authorization, which the API front end handles. The public parameters that name images are not
+// stored here.
 package parameter
 
 import (
@@ -62,7 +62,7 @@ type Parameter struct {
 type Version struct {
 	Number                      int64
 	Type, DataType, Tier        string
-	KeyID                       string `json:",omitempty"` // of a SecureString, as the request has named the key
+	KeyID                       string `json:",omitempty"` // key ID of a SecureString, as the request has named the key
 	Description, AllowedPattern string `json:",omitempty"`
 	Modified                    time.Time
 	ModifiedBy                  string // an ARN
@@ -74,7 +74,7 @@ func Path(name string) string { return "/" + strings.TrimPrefix(name, "/") }
 
 func resource(name string) string { return "parameter" + Path(name) }
 
-// versionName ends the name with a colon, which no name contains.
+// versionName returns a version's row name. The separator is a colon, which names cannot contain.
 func versionName(name string, number int64) string {
 	return fmt.Sprintf("%s:%019d", Path(name), number)
 }
@@ -87,7 +87,7 @@ func List(tx table.Tx, paths table.Range) iter.Seq2[table.Row[Parameter], error]
 	return parameters.List(tx.View, tx.Account, paths)
 }
 
-// VersionNotFound is the reason of the error for a version or a label that a parameter does not have.
+// VersionNotFound is the error reason for a version or a label that a parameter does not have.
 const VersionNotFound errs.Reason = "ParameterVersionNotFound"
 
 // Number returns the number of the version that a selector names: a number, a label, or "" for the latest version.
@@ -132,7 +132,7 @@ var tagRules = tags.Rules{
 	TooMany:   tags.Refusal{Reason: "TooManyTagsError", Message: "A parameter can have at most 50 tags."},
 }
 
-// Tag sets some tags and removes others.
+// Tag sets the given tags and removes others.
 func (p *Parameter) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	if p.Tags, err = tagRules.Add(p.Tags, set); err != nil {
 		return err
@@ -143,7 +143,7 @@ func (p *Parameter) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error
 	return parameters.Put(tx, Path(p.Name), p)
 }
 
-const maxLabels = 10 // of a version
+const maxLabels = 10 // per version
 
 var validLabel = regexp.MustCompile(`^[a-zA-Z_.-][\w.-]*$`)
 

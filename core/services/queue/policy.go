@@ -70,7 +70,7 @@ func ServicePrincipal(account, source string) iam.Principal {
 	a, _ := arn.Parse(source)
 	name := a.Service + ".amazonaws.com"
 	facts := iam.RequestKeys{"aws:sourcearn": {source}, "aws:sourceaccount": {account}, "aws:securetransport": {"true"}}
-	if a.Account != "" { // so the default policy of a topic admits alarms, but not buckets, as at AWS
+	if a.Account != "" { // so the default policy of a topic admits alarms, but not buckets, as in AWS
 		facts["aws:sourceowner"] = []string{account}
 	}
 	return iam.Principal{Service: name, UserID: name, Facts: facts, Budget: new(iam.Budget)}
@@ -78,7 +78,7 @@ func ServicePrincipal(account, source string) iam.Principal {
 
 type object = map[string]any
 
-// split returns the members of the document, and its statements apart.
+// split returns the document's top-level fields and, separately, its statements.
 func (p Policy) split() (document object, statements []object) {
 	d := json.NewDecoder(strings.NewReader(p.Text))
 	d.UseNumber()

@@ -1,15 +1,15 @@
-// Package queue keeps the queues of SQS: their settings in the control shard, and their messages in spools. Package
-// topic shares its [Policy] and its [Cipher].
+// Package queue keeps the SQS queues: their settings in the control shard, and their messages in spools. Package topic
+// shares its [Policy] and its [Cipher].
 //
 // # Guarantees
 //
-//   - Those of package spool, for each call with messages.
+//   - The guarantees of package spool apply to every message operation.
 //   - The body and the attributes of every message are encrypted in the metadata store.
 //   - Work in the background, and a message from another service, needs the permissions that a request would need.
 //
-// # What it may not know
+// # Out of scope
 //
-// Any protocol, and who may call an action: the front end asks IAM about that.
+// Wire protocols and authorization, which the API front end handles.
 package queue
 
 import (
@@ -57,7 +57,7 @@ func Declaration() table.Declaration {
 		queues.Declaration(), moves.Declaration(), table.Quotas(bytesQuota), spool.Declaration())
 }
 
-// Reasons of errors, which are the names of the exceptions of SQS.
+// Error reasons, which are the names of the exceptions of SQS.
 const (
 	NotFound     errs.Reason = "QueueDoesNotExist"
 	InvalidValue errs.Reason = "InvalidParameterValue"
@@ -78,14 +78,14 @@ func InvalidParameter(name string, value any, reason string) error {
 	return Invalid("Value %s for parameter %s is invalid. Reason: %s", errs.Clip(fmt.Sprint(value)), name, reason)
 }
 
-// Ref names a queue or a topic, which need not exist.
+// Ref identifies a queue or a topic, which need not exist.
 type Ref struct{ Account, Name string }
 
 // Queue is a queue without its messages.
 type Queue struct {
 	Ref
 	Spool             spool.ID // a purge replaces it
-	Created, Modified int64    // seconds since 1970
+	Created, Modified int64    // Unix seconds
 	Purged            int64    `json:",omitempty"`
 
 	Settings map[string]string `json:",omitempty"` // the attributes that differ from their defaults
@@ -93,10 +93,10 @@ type Queue struct {
 	Tags     map[string]string `json:",omitempty"`
 }
 
-// FIFO reports whether the name is that of a FIFO queue or topic.
+// FIFO reports whether the name belongs to a FIFO queue or topic.
 func (r Ref) FIFO() bool { return strings.HasSuffix(r.Name, ".fifo") }
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Region   string
 	Tables   table.Store
@@ -108,7 +108,7 @@ type Config struct {
 	Metrics  *controller.Metrics
 }
 
-// Service keeps the queues of all accounts. It is safe for concurrent use.
+// Service manages the queues of all accounts. It is safe for concurrent use.
 type Service struct {
 	Config
 	cipher Cipher
@@ -158,7 +158,7 @@ func (s *Service) Find(ctx context.Context, text string) (*Queue, error) {
 // Load is like [Service.Get] in a transaction.
 func Load(tx table.Tx, name string) (*Queue, error) { return queues.Load(tx, name) }
 
-// List returns queues in the order of their names.
+// List returns queues, sorted by name.
 func List(tx table.Tx, names table.Range) iter.Seq2[table.Row[Queue], error] {
 	return queues.List(tx.View, tx.Account, names)
 }
@@ -245,7 +245,7 @@ var tagRules = tags.Rules{
 	TooMany:  tags.Refusal{Reason: InvalidValue, Message: "Too many tags added for queue."},
 }
 
-// Tag sets some tags and removes others.
+// Tag sets the given tags and removes others.
 func (q *Queue) Tag(tx table.Tx, set tags.Set, remove []string) (err error) {
 	for _, t := range set {
 		if t.Key == "" || utf8.RuneCountInString(t.Key) > 128 || utf8.RuneCountInString(t.Value) > 256 {

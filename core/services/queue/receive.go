@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/queue/spool"
 )
 
-// Receive asks for messages. Nil members have the queue's defaults.
+// Receive is a request to receive messages. Nil fields use the queue's defaults.
 type Receive struct {
 	Max, Visibility, Wait *int
 	Attempt               *string
@@ -97,14 +97,14 @@ func (s *Service) receiveOnce(ctx context.Context, who iam.Principal, q *Queue, 
 		}
 		if target != nil && target.takesDeadLetters(spec.ARN) {
 			want.DeadLetters = new(s.spec(target))
-			want.MaxReceives, _ = redrive.MaxReceives.Int64() // apply has checked it
+			want.MaxReceives, _ = redrive.MaxReceives.Int64() // already validated by apply
 		}
 	}
 	return s.Spools.Do(ctx, &spool.Request{Spec: spec, Receive: want})
 }
 
-// open decrypts messages, which may have a former key of the queue. One that cannot be read is left out, with the
-// rest of its FIFO group. That is an error only if no message remains.
+// open decrypts messages, which may have a previous key of the queue. One that cannot be read is omitted, with the rest
+// of its FIFO group. That is an error only if no message remains.
 func (s *Service) open(
 	ctx context.Context, who iam.Principal, q *Queue, messages []spool.Message,
 ) (all []Incoming, failure error) {
@@ -163,7 +163,7 @@ func (q *Queue) parseChange(c Change) (spool.Change, error) {
 	return parsed, CheckRange(visibility, c.Visibility, settings[visibility].most)
 }
 
-// Change makes changes in one commit, and returns the refusal or nil for each.
+// Change applies changes in one commit, and returns an error or nil for each.
 func (s *Service) Change(ctx context.Context, q *Queue, changes ...Change) (refusals []error, _ error) {
 	r := &spool.Request{Spec: s.spec(q)}
 	var valid []int

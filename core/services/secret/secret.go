@@ -7,9 +7,9 @@
 //     version, and is then sealed with the master key. No host gets a row, and no error shows a value.
 //   - A secret that is scheduled for deletion stays until its recovery window has certainly passed.
 //
-// # What it may not know
+// # Out of scope
 //
-// Any protocol, and who may call an action: the front end asks IAM about that.
+// Wire protocols and authorization, which the API front end handles.
 package secret
 
 import (
@@ -28,7 +28,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// The reasons of errors.
+// The error reasons.
 const (
 	NotFound         errs.Reason = "ResourceNotFoundException"
 	Exists           errs.Reason = "ResourceExistsException"
@@ -69,7 +69,7 @@ func Declaration() table.Declaration {
 // Secret is a secret without its values.
 type Secret struct {
 	Account, Name    string
-	Suffix           string // of the ARN, so that a later secret with the same name has another ARN
+	Suffix           string // suffix of the ARN, so that a later secret with the same name has another ARN
 	Description      string `json:",omitempty"`
 	KeyID            string `json:",omitempty"` // as the request has named the key; empty for the default key
 	Created, Changed time.Time
@@ -90,7 +90,7 @@ type Service struct {
 	KMS    *kms.Service
 }
 
-// noSuffix ends the ARN that policies see for a secret that does not exist.
+// noSuffix is the suffix of the ARN that policies see for a secret that does not exist.
 const noSuffix = "-XXXXXX"
 
 // NewSuffix returns the Suffix for a new secret.
@@ -148,7 +148,7 @@ func (svc *Service) Find(tx table.Tx, name string) (*Secret, error) {
 	return s, err
 }
 
-// List returns the secrets of an account in the order of their names.
+// List returns the secrets of an account, sorted by name.
 func List(tx table.Tx) iter.Seq2[table.Row[Secret], error] {
 	return secrets.List(tx.View, tx.Account, table.Range{})
 }
@@ -168,7 +168,7 @@ var tagRules = tags.Rules{
 	TooMany:   tags.Refusal{Reason: InvalidParameter, Message: "A secret can have at most 50 tags."},
 }
 
-// Tag sets some tags, removes others, and saves the secret.
+// Tag sets the given tags, removes others, and saves the secret.
 func (s *Secret) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	if len(set) > 0 {
 		if s.Tags, err = tagRules.Add(s.Tags, set); err != nil {

@@ -20,33 +20,33 @@ import (
 )
 
 const (
-	maxChangeSets     = 100 // of a stack
+	maxChangeSets     = 100 // per stack
 	maxChangeSetBytes = 4 << 20
 )
 
-// Executed takes the place of the name in Stack.ChangeSets for the change set of the last operation.
+// Executed replaces the name in Stack.ChangeSets for the change set of the last operation.
 const Executed = ""
 
-// ChangeSet is a version that waits for its execution, with what it would change.
+// ChangeSet is a proposed stack version that has not been executed, with its planned changes.
 type ChangeSet struct {
 	ID, Name, ARN string // the ID is also that of the version
 	Stack         string // ARN
 	Kind          string // CREATE, UPDATE or IMPORT
 	Description   string `json:",omitempty"`
-	Token         string `json:",omitempty"` // of the client
+	Token         string `json:",omitempty"` // token of the client
 	Created       time.Time
 	Role          string `json:",omitempty"`
 	OnFailure     string `json:",omitempty"`
 
 	IncludeNested, ImportExisting bool `json:",omitempty"`
 
-	Phase   int    // of the stack that the changes are for
+	Phase   int    // phase of the stack that the changes are for
 	Failure string `json:",omitempty"` // why the change set cannot be executed
-	// Changes has no values. Precise has values, and leaves out what they show to be unchanged.
+	// Changes omits property values. Precise includes them, and omits changes whose values turn out to be equal.
 	Changes, Precise []*Change
 }
 
-// Import names an existing resource that a stack is to take over.
+// Import identifies an existing resource that a stack is to take over.
 type Import struct {
 	LogicalID, Type string
 	Identifier      map[string]string

@@ -6,7 +6,7 @@
 // between such a call and the commit that records its result. Repeating the call would make a second VPC. Forgetting
 // the call would leak the first. And a rollback that deletes by name could delete a bucket that was there before.
 //
-// # An example
+// # Example
 //
 // A template has a VPC, and a subnet that refers to the VPC. CreateStack stores the template and the status
 // CREATE_IN_PROGRESS. The controller then works in rounds:
@@ -20,7 +20,7 @@
 // The commits of all calls depend on the controller still owning the stack, so a deposed leader cannot make the VPC
 // after its successor has looked.
 //
-// An update keeps the former state of each resource that it touches. A rollback takes the same steps towards that
+// An update keeps the previous state of each resource that it touches. A rollback takes the same steps towards that
 // state. Replaced and removed resources are deleted only in the cleanup, when no rollback can follow.
 //
 // # Guarantees
@@ -30,7 +30,7 @@
 //   - Templates, parameters and properties are sealed with the master key. Secrets of dynamic references are not
 //     stored. Events, change sets and drifts show neither these nor values with NoEcho.
 //   - A resource that waits holds no goroutine, and a stack without an operation costs no CPU. Timeouts go by the
-//     monotonic clock, and begin again after a restart.
+//     monotonic clock, and restart after a restart.
 //
 // The package knows no resource type and no other service. It gets both from a [Cloud].
 package stack

@@ -63,7 +63,7 @@ func (s *Service) importValue(ctx context.Context, account, name string, importe
 	return value, err
 }
 
-// releaseImports ends the stack's use of all exports but some. The caller must put the stack.
+// releaseImports releases the stack's imports, except the given ones. The caller must put the stack.
 func (st *Stack) releaseImports(tx table.Tx, used []string) error {
 	before := st.Imports
 	st.Imports = nil
@@ -82,8 +82,8 @@ func (st *Stack) releaseImports(tx table.Tx, used []string) error {
 	return nil
 }
 
-// setExports gives the stack the exports of some outputs. If another stack is in the way, setExports changes nothing
-// and returns the reason. The caller must put the stack.
+// setExports replaces the stack's exports with those in the given outputs. If another stack conflicts, setExports
+// changes nothing and returns the reason. The caller must put the stack.
 func (st *Stack) setExports(tx table.Tx, outputs []Output) (refusal string, _ error) {
 	wanted, changes := map[string]*Export{}, map[string]*Export{}
 	for _, o := range outputs {
@@ -145,7 +145,7 @@ func (s *Service) stackOutput(ctx context.Context, who iam.Principal, name, key,
 	return "", cmp.Or(err, template.Invalid("There is no stack %s with the output %s.", st.Name, errs.Clip(key)))
 }
 
-// Outputs returns the outputs of a stack. Until an update has made new outputs, these are the former ones.
+// Outputs returns the outputs of a stack. Until an update has made new outputs, these are the previous ones.
 func (s *Service) Outputs(ctx context.Context, st *Stack) ([]Output, error) {
 	return read(ctx, s, func(v kv.View) ([]Output, error) {
 		now, err := stacks.Get(v, st.Account, st.ID)

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// graph has the resources of a version whose conditions hold.
+// graph holds the resources of a version whose conditions hold.
 type graph struct {
 	order []string // each resource after those that it depends on
 	specs map[string]*Spec
@@ -49,7 +49,7 @@ func (e *evaluator) graph() (*graph, error) {
 	return g, g.sort()
 }
 
-// check returns what the server does not support in the declaration of a resource.
+// check returns the unsupported parts of a resource declaration.
 func (e *evaluator) check(name string, spec *Spec) (problems []template.Problem) {
 	kind := e.typeOf(name)
 	if kind.Check != nil {
@@ -124,7 +124,7 @@ func (g *graph) sort() error {
 // difference is what has changed in the declaration of a resource.
 type difference struct {
 	properties []string
-	replacing  []string // those of properties that need a new resource
+	replacing  []string // the properties whose change requires replacement
 	attributes []string // "Tags", "Metadata" and the policies
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// stepKind says what is being done to a resource.
+// stepKind describes what is being done to a resource.
 type stepKind string
 
 const (
@@ -23,7 +23,7 @@ const (
 	stepDiscard stepKind = "discard" // the first of Obsolete
 )
 
-// planStep gives a task its next step, or makes the task done. It calls nothing that changes a resource.
+// planStep chooses a task's next step, or marks the task done. It calls nothing that changes a resource.
 func (r *run) planStep(ctx context.Context, t *task) error {
 	switch st := r.stack; {
 	case r.removing():
@@ -76,7 +76,7 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 	return r.planTowards(ctx, t, spec)
 }
 
-// planReturn plans the way back to the state before an update. The cleanup deletes what the update has added.
+// planReturn plans the rollback to the state before an update. The cleanup deletes what the update has added.
 func (r *run) planReturn(ctx context.Context, t *task) error {
 	if t.Former == nil {
 		t.Done = true
@@ -100,7 +100,7 @@ func (r *run) planReturn(ctx context.Context, t *task) error {
 	return r.planTowards(ctx, t, &t.Former.Spec)
 }
 
-// restore makes the former resource current again, if it has been replaced and still exists.
+// restore makes the previous resource current again, if it has been replaced and still exists.
 func (t *task) restore() {
 	if i := slices.IndexFunc(t.Obsolete, func(p *Physical) bool { return p.Token == t.Former.Token }); i >= 0 {
 		t.Current, t.Obsolete[i] = t.Obsolete[i], t.Current
@@ -109,7 +109,7 @@ func (t *task) restore() {
 	}
 }
 
-// remember keeps the state to which a rollback returns.
+// remember saves the state that a rollback restores.
 func (r *run) remember(t *task) {
 	if t.Former == nil && t.Current != nil && !r.added(t) {
 		t.Former, t.dirty = new(*t.Current), true

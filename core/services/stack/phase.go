@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// maxPlanned is for how many resources a round plans a step.
+// maxPlanned limits the resources that are planned per round.
 const maxPlanned = 32
 
 // task is a resource in a run.
@@ -24,12 +24,12 @@ type task struct {
 	after []*task // must be done first
 
 	dirty, dropped bool      // the row must be written, or deleted
-	unmade         bool      // Create has certainly made nothing
-	retrying       bool      // planning has failed by the server's fault
-	began, due     time.Time // of the step
-	faults         int       // of the server, in a row
+	unmade         bool      // Create is known to have created nothing
+	retrying       bool      // planning has failed with an internal error
+	began, due     time.Time // start time and due time of the step
+	faults         int       // consecutive internal errors
 
-	secrets     map[string]any // that the step has read, by reference
+	secrets     map[string]any // secrets that the step has read, by reference
 	secretBytes int            // see countSecretBytes
 }
 
@@ -47,7 +47,7 @@ func (r *run) loadTasks(ctx context.Context) error {
 	if st.advancing() || st.Status == UpdateCleanup {
 		if err := r.loadGraph(all); err != nil && !st.advancing() {
 			return err
-		} else if err != nil { // a newer program may be stricter
+		} else if err != nil { // a newer release may be stricter
 			r.failure = Message(err)
 		}
 	}
@@ -211,7 +211,7 @@ func (r *run) failed() map[string][]string {
 	return byVerb
 }
 
-// reason says why the phase has failed, or is "".
+// reason explains why the phase has failed, or is "".
 func (r *run) reason() string {
 	text, failed := "", r.failed()
 	for _, verb := range template.Names(failed) {
@@ -265,7 +265,7 @@ func (st *Stack) failAdvance(tx table.Tx, reason string) error {
 		st.Deleted = time.Now().UTC()
 		return st.setStatus(tx, DeleteInProgress, sentence+"Delete requested by user.")
 	}
-	st.Deleted = time.Now().UTC() // as at AWS
+	st.Deleted = time.Now().UTC() // as in AWS
 	return st.setStatus(tx, RollbackInProgress, sentence+"Rollback requested by user.")
 }
 
@@ -315,7 +315,7 @@ func (st *Stack) endRemoval(tx table.Tx, reason string) error {
 	return st.setStatus(tx, ended(st.Status, "COMPLETE"), reason)
 }
 
-// settle makes a version the one to which later rollbacks return.
+// settle makes a version the target of future rollbacks.
 func (r *run) settle(tx table.Tx, st *Stack, id string, v *Version, status, reason string) error {
 	used := slices.Clone(v.Imports)
 	for _, t := range r.order {

@@ -15,7 +15,8 @@ import (
 // maxShownValue is the length at which a change set or a drift cuts a value.
 const maxShownValue = 16 << 10
 
-// Change says what a version would do to a resource. Its fields and their values are those of AWS's ResourceChange.
+// Change describes what a version would do to a resource. Its fields and their values are those of AWS's
+// ResourceChange.
 type Change struct {
 	Action, LogicalID, Type               string
 	PhysicalID, Replacement, PolicyAction string   `json:",omitempty"`
@@ -31,7 +32,7 @@ type Detail struct {
 	Before, After         *string `json:",omitempty"`
 }
 
-// planner compares a version with what a stack has. It changes nothing.
+// planner compares a version with the stack's current resources. It changes nothing.
 type planner struct {
 	*Service
 	who       iam.Principal
@@ -68,7 +69,7 @@ func (s *Service) newPlanner(ctx context.Context, who iam.Principal, st *Stack, 
 }
 
 // plan returns the changes in the order of their logical ids. Unless precise is set, every attribute of a modified
-// resource counts as changing, as at AWS without IncludePropertyValues.
+// resource counts as changing, as in AWS without IncludePropertyValues.
 func (p *planner) plan(ctx context.Context, precise bool) ([]*Change, error) {
 	p.eval, p.changes, p.changed = p.newEvaluator(p.stack, p.next), map[string]*Change{}, map[use]bool{}
 	p.eval.connect(ctx, p.who, func(u use) *Physical {
@@ -111,7 +112,7 @@ func (p *planner) mayChange(u use, precise bool) bool {
 		u.attribute != "" && (!precise || p.changed[u] || slices.Contains(volatile, "*"))
 }
 
-// changeOf returns nil for a resource that stays as it is.
+// changeOf returns nil for a resource that is left unchanged.
 func (p *planner) changeOf(name string, spec *Spec, precise bool) *Change {
 	c := &Change{Action: "Add", LogicalID: name, Type: p.eval.TypeOf(name), After: contextOf(spec)}
 	if p.have[name] == nil || p.have[name].Current == nil {

@@ -22,18 +22,18 @@ const (
 	CapabilityAutoExpand = "CAPABILITY_AUTO_EXPAND"
 )
 
-// Version is what a creation, an update or a change set asks for.
+// Version is the desired stack definition from a create, an update or a change set.
 type Version struct {
 	Settings
 	Parameters map[string]Argument `json:",omitempty"`
 	Adopt      map[string]string   `json:",omitempty"` // physical ids of the resources to import, by logical id
-	// AdoptARNs has the ARNs of those resources, because a physical id such as a queue's URL has several spellings.
+	// AdoptARNs holds the ARNs of those resources, because a physical id such as a queue's URL has several spellings.
 	AdoptARNs map[string]string `json:",omitempty"`
 	// Outputs are set once all resources are complete. Imports names the exports that the outputs use.
 	Outputs []Output `json:",omitempty"`
 	Imports []string `json:",omitempty"`
 
-	Dialect template.Dialect `json:",omitempty"` // of the Body
+	Dialect template.Dialect `json:",omitempty"` // dialect of the Body
 	// KeepsYAML12 is set once a template of the stack has depended on that dialect.
 	KeepsYAML12 bool `json:",omitempty"`
 
@@ -58,10 +58,10 @@ type Argument struct {
 type Output struct {
 	Key, Value          string
 	Description, Export string `json:",omitempty"`
-	Secret              bool   `json:",omitempty"` // shown, as at AWS, but hidden where a parent stack uses it
+	Secret              bool   `json:",omitempty"` // shown, as in AWS, but hidden where a parent stack uses it
 }
 
-// Version returns a version of a stack or a change set, without its Body. The id "" names the present version, and then
+// Version returns a version of a stack or a change set, without its Body. The id "" names the current version, and then
 // st is read again, so that both agree. A stack under review has an empty version.
 func (s *Service) Version(ctx context.Context, st *Stack, id string) (*Version, error) {
 	return read(ctx, s, func(v kv.View) (*Version, error) { return s.version(v, st, id, false) })
@@ -154,14 +154,14 @@ func (st *Stack) setVersions(tx table.Tx, version, stable string) error {
 	return nil
 }
 
-// Input asks for a version.
+// Input holds the request parameters for a new stack version.
 type Input struct {
 	Settings        // without Description
-	Body       Body // with Processed only if it is that of an earlier version
+	Body       Body // Processed is set only when reusing an earlier version's template
 	Parameters map[string]string
 	Types      []string // patterns of the allowed resource types; nil allows all
 	Secret     []string // parameters that count as having NoEcho
-	// Reviewed says that the version is for a change set, whose transforms need no capability.
+	// Reviewed indicates that the version is for a change set, whose transforms need no capability.
 	Reviewed bool
 }
 
@@ -231,7 +231,7 @@ func (s *Service) expand(ctx context.Context, who iam.Principal, e *evaluator, v
 	return v.parsed.Check()
 }
 
-// parse sets v.parsed from the stored body.
+// parse sets v.parsed from the stored template text.
 func (v *Version) parse() (err error) {
 	v.parsed, err = template.Parse(cmp.Or(v.Body.Processed, v.Body.Original, "{}"), v.Dialect)
 	return err
@@ -334,7 +334,7 @@ func requireCapability(given []string, needed string) error {
 	return errs.New(errs.Invalid, "InsufficientCapabilitiesException", "Requires capabilities : [%s]", needed)
 }
 
-// checkTypes refuses the types that no pattern allows. Policies can demand the patterns, so a nested stack, whose
+// checkTypes rejects the types that no pattern allows. Policies can demand the patterns, so a nested stack, whose
 // template could have any type, must be allowed like every other type.
 func checkTypes(t *template.Template, patterns []string) error {
 	for _, name := range template.Names(t.Section("Resources")) {

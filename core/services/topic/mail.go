@@ -69,7 +69,7 @@ func (d *delivery) sendMail(ctx context.Context, n *notification) error {
 	d.mailRate().Reserve()
 	from := mail.Address{Name: d.topic.Settings["DisplayName"], Address: d.own.Mail.From}
 	subject, text := cmp.Or(n.Subject, "Notification"), n.Message+"\n\n--\nTo unsubscribe, visit "+n.UnsubscribeURL
-	if n.Token != "" { // who has not agreed yet gets no text of the tenant
+	if n.Token != "" { // unconfirmed recipients must not receive tenant-controlled text
 		from.Name, subject, text = "", "Confirm your subscription", n.Message+"\n\nSubscribeURL: "+n.SubscribeURL
 	}
 	if d.to.Protocol == "email-json" {
@@ -91,7 +91,7 @@ func (d *delivery) sendMail(ctx context.Context, n *notification) error {
 
 // send sends one mail. Only a refusal of the recipient or the text is not the operator's concern.
 func (m Mail) send(ctx context.Context, to string, text []byte) error {
-	u, _ := url.Parse(m.URL) // Validate has checked it
+	u, _ := url.Parse(m.URL) // already validated by Validate
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", u.Host)
 	if err != nil {
 		return fmt.Errorf("smtp-url: %w", err)

@@ -8,9 +8,9 @@
 //   - A FIFO topic keeps the order of each group.
 //   - An endpoint gets no notification before it has confirmed, and is dialed only where the operator allows.
 //
-// # What it may not know
+// # Out of scope
 //
-// The protocol of the API, and who may call an action: the front end asks IAM about that.
+// Wire protocols and authorization, which the API front end handles.
 package topic
 
 import (
@@ -73,7 +73,7 @@ func Invalid(format string, args ...any) error {
 	return errs.New(errs.Invalid, invalidParameter, "Invalid parameter: "+format, args...)
 }
 
-// inAttributes gives the refusal of an attribute the form that it has in a request with several.
+// inAttributes converts an attribute error to the form used for requests with multiple attributes.
 func inAttributes(err error) error {
 	if e, ok := errors.AsType[*errs.E](err); ok && e.Reason == invalidParameter {
 		return Invalid("Attributes Reason: %s", strings.TrimPrefix(e.Msg, "Invalid parameter: "))
@@ -84,7 +84,7 @@ func inAttributes(err error) error {
 // ErrNotFound is the error for a topic that does not exist.
 var ErrNotFound = errs.New(errs.NotFound, "NotFound", "Topic does not exist")
 
-// Topic is a topic without its subscriptions. Each change of those writes its row too.
+// Topic is a topic without its subscriptions. Every subscription change writes its row too.
 type Topic struct {
 	queue.Ref
 	Spool    spool.ID          // numbers and deduplicates the messages
@@ -95,12 +95,12 @@ type Topic struct {
 
 // Config holds what a Service needs besides the queues.
 type Config struct {
-	URL    string // of the endpoint, for the links in messages
+	URL    string // URL of the endpoint, for the links in messages
 	Egress egress.Guard
 	Mail   Mail
 }
 
-// Service keeps the topics of all accounts. It is safe for concurrent use.
+// Service manages the topics of all accounts. It is safe for concurrent use.
 type Service struct {
 	queue.Config
 	own        Config

@@ -30,7 +30,7 @@ type Charge struct {
 // Cost returns the quantity times the price.
 func (c *Charge) Cost() decimal.Decimal { return c.Quantity.Mul(c.Price) }
 
-// Period is a range of whole hours, in seconds since 1970. End is not part of it.
+// Period is a range of whole hours, in Unix seconds. End is not part of it.
 type Period struct{ Start, End int64 }
 
 // Month is the step of [Period.Cuts] for calendar months.
@@ -49,7 +49,8 @@ func (p Period) Cuts(step int64) (cuts []int64) {
 	return append(cuts, p.End)
 }
 
-// visibleFrom returns the time from which usage is that of the present account, and not of a deleted one with its id.
+// visibleFrom returns the time from which usage belongs to the current account, rather than to a deleted account with
+// the same ID.
 func (s *Service) visibleFrom(ctx context.Context, account string) (int64, error) {
 	var deleted deletedAccount
 	err := s.get(ctx, deletedPrefix+account, &deleted)
@@ -128,7 +129,7 @@ func (s *Service) Estimate(ctx context.Context, _ time.Time) error {
 		return err
 	}
 	month := wholeMonth(b.Through)
-	costs := map[string]map[string]decimal.Decimal{} // by account and service
+	costs := map[string]map[string]decimal.Decimal{} // keyed by account and service
 	add := func(c *Charge) error {
 		if costs[c.Account] == nil {
 			costs[c.Account] = map[string]decimal.Decimal{}

@@ -9,16 +9,16 @@
 //
 // # Rows
 //
-// They are beside those of the ledger, so that a commit can depend on which months are closed.
+// They are stored with the ledger's rows, so that a commit can depend on which months are closed.
 //
 //	up <date>      a price.List
 //	uc             the Settings
 //	ux             how far the export has come
 //	un <account>   what is kept about a deleted account
 //
-// # What it may not know
+// # Out of scope
 //
-// Any protocol, and who may see what.
+// Wire protocols and authorization.
 package usage
 
 import (
@@ -54,7 +54,7 @@ func Declaration() table.Declaration {
 	})
 }
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Ledger   *ledger.Ledger
 	Catalog  price.Catalog
@@ -70,7 +70,7 @@ type Service struct {
 	Config
 	readers *controller.Turns
 
-	writing    lock.Mutex // of the ledger by this process
+	writing    lock.Mutex // serializes this process's writes to the ledger
 	exporting  lock.Mutex
 	refreshing lock.Mutex // guards the next field
 	refreshAt  time.Time
@@ -114,7 +114,7 @@ func (s *Service) Run(ctx context.Context) {
 	kv.Coordinate(ctx, s.Ledger.Store, func(ctx context.Context) { controller.RunAll(ctx, jobs...) })
 }
 
-// Maintain brings the ledger up to date, and does its daily work if that is due. now must be trusted.
+// Maintain updates the ledger, and does its daily work if that is due. now must be trusted.
 func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 	settings, err := s.Settings(ctx)
 	if err != nil {

@@ -20,12 +20,12 @@ const saveEvery, JournalLen = 2048, 32 << 10
 // A Table that is computed from more than manyRows rows moves to its Disk even if it has few entries.
 const manyRows = 16 << 10
 
-// Source says what a Table is computed from.
+// Source describes what a Table is computed from.
 type Source struct {
-	// Ranges has the keys of the rows. Ranges must not overlap. A nil bound is the beginning or the end of the shard.
+	// Ranges holds the keys of the rows. Ranges must not overlap. A nil bound is the beginning or the end of the shard.
 	Ranges []kv.ScanOptions
-	// Set brings the entries for one row up to date. The revision 0 means that the row does not exist. Set may get the
-	// same state again, and must not keep its arguments. If Ranges is sorted, the rows of one Load are too.
+	// Set updates the entries for one row. The revision 0 means that the row does not exist. Set may get the same state
+	// again, and must not keep its arguments. If Ranges is sorted, the rows of one Load are too.
 	Set func(key []byte, v kv.Value)
 }
 
@@ -42,7 +42,7 @@ func (s Source) overlaps(key, end []byte) bool {
 	})
 }
 
-// Follow runs a subscription whose List calls Load. A second after a failed read, the subscription begins again.
+// Follow runs a subscription whose List calls Load. A second after a failed read, the subscription restarts.
 func (t *Table) Follow(ctx context.Context, sub *kv.Subscription) {
 	for {
 		run, stop := context.WithCancel(ctx)
@@ -116,7 +116,7 @@ func (t *Table) Resume(ctx context.Context, v kv.View, s Source) error {
 	for _, key := range slices.Sorted(maps.Keys(changed)) {
 		value, err := v.Get([]byte(key))
 		if err = cmp.Or(ctx.Err(), t.Err(), err); err != nil && !errors.Is(err, kv.ErrNotFound) {
-			t.failure.Store(&err) // the entries are those of no commit
+			t.failure.Store(&err) // the entries do not match any commit
 			return err
 		}
 		s.Set([]byte(key), value)
@@ -135,7 +135,7 @@ func (t *Table) finish(v kv.View) error {
 	return t.Err()
 }
 
-// Changed is like that of a [Disk].
+// Changed behaves like [Disk.Changed].
 func (t *Table) Changed(after, upTo kv.Index, f func(key, end []byte, index kv.Index)) error {
 	if t.disk == nil {
 		return kv.ErrCompacted
@@ -143,7 +143,7 @@ func (t *Table) Changed(after, upTo kv.Index, f func(key, end []byte, index kv.I
 	return t.disk.Changed(after, upTo, f)
 }
 
-// Advance says that the entries include a commit. The owner calls Advance after each commit.
+// Advance indicates that the entries include a commit. The owner calls Advance after each commit.
 func (t *Table) Advance(index kv.Index) {
 	t.index = index
 	if t.due() {

@@ -1,4 +1,4 @@
-// Package derived holds what a node computes from the rows of the control shard, such as a secondary index.
+// Package derived holds tables that a node computes from the control shard rows, such as a secondary index.
 //
 // A small [Table] is only in memory, and is computed at each start. A large Table is on the node's own [Disk], with the
 // index of the last commit that it includes. After a restart, only the rows that have changed since then are read.
@@ -30,7 +30,7 @@ type Disk interface {
 	// Limit returns how many bytes of changes the Table should collect for one Write.
 	Limit() int
 	// Saved returns the last commit that the entries include. It returns 0 if there are no complete entries that this
-	// program has written with these settings.
+	// binary has written with these settings.
 	Saved() kv.Index
 	// Get returns the value of an entry, or nil.
 	Get(key string) ([]byte, error)
@@ -50,7 +50,7 @@ type Disk interface {
 // ErrBusy means that a Disk will take a write later.
 var ErrBusy = errors.New("derived: the disk is busy")
 
-// entryOverhead is about what an entry takes in memory besides its key and its value.
+// entryOverhead is an entry's approximate memory use besides its key and its value.
 const entryOverhead = 64
 
 // Table is a sorted map. Get, Scan and Err may be called concurrently with each other; other calls need exclusive use.
@@ -59,9 +59,9 @@ const entryOverhead = 64
 // Err before it acts on what it has read.
 type Table struct {
 	disk    Disk // may be nil
-	spilled bool // disk has entries, which changes overrides
+	spilled bool // some entries are on disk; the ones in changes take precedence
 	changes changeMap
-	bytes   int      // of changes
+	bytes   int      // total size of changes
 	index   kv.Index // the last commit that the entries include; 0 while they are incomplete
 	saved   kv.Index // the same for disk
 	failure atomic.Pointer[error]
@@ -69,7 +69,8 @@ type Table struct {
 }
 
 // Open returns the Table with a name, which the caller must load and close. settings must describe everything besides
-// the rows and the binary on which the entries depend. The Table stays in memory if the store has no Disk for it.
+// the rows and the binary on which the entries depend. The Table stays in memory if the metadata store has no Disk for
+// it.
 func Open(store kv.Store, name, settings string) *Table {
 	t := &Table{changes: newChangeMap(), failed: make(chan struct{}, 1)}
 	if replica, ok := store.(interface {

@@ -1,5 +1,5 @@
-// Package fsm applies batches to Pebble. It has the deterministic state machine that all engines of the store use, and
-// defines the format of keys and values in Pebble.
+// Package fsm applies batches to Pebble. It has the deterministic state machine that all engines of the metadata store
+// use, and defines the format of keys and values in Pebble.
 //
 // # Guarantees
 //
@@ -41,7 +41,7 @@ const (
 	classMeta = 0
 	classUser = 1
 
-	// PrefixLen is the length of the prefix of a key in Pebble.
+	// PrefixLen is the length of a key's prefix in Pebble.
 	PrefixLen = 3
 	// RevisionLen is the length of the revision in front of the data.
 	RevisionLen = 8
@@ -51,7 +51,8 @@ const (
 
 	storeShard = 0xFFFF // shard number for data about the whole store
 
-	// DerivedPrefix begins the Pebble keys of what a node computes for itself: the class 2 of that shard number.
+	// DerivedPrefix is the Pebble key prefix of the tables that a node computes for itself: the class 2 of that shard
+	// number.
 	DerivedPrefix = "\xff\xff\x02"
 )
 
@@ -128,7 +129,8 @@ func ReadRecord(r Reader, s kv.Shard) (Record, error) {
 	}, nil
 }
 
-// SplitKey splits a Pebble key into the shard and the user's key. It returns false for records of the store itself.
+// SplitKey splits a Pebble key into the shard and the user's key. It returns false for records of the metadata store
+// itself.
 func SplitKey(physical []byte) (s kv.Shard, key []byte, ok bool) {
 	if len(physical) < PrefixLen || physical[2] != classUser {
 		return 0, nil, false

@@ -16,7 +16,7 @@ import (
 // ErrSkipped means that a log entry was already applied. Nothing was changed.
 var ErrSkipped = errors.New("fsm: entry already applied")
 
-// Refusal says why a batch was not applied. The engine must not return this error before the data that the decision
+// Refusal explains why a batch was not applied. The engine must not return this error before the data that the decision
 // depends on is durable; see Seen.
 type Refusal struct {
 	kv.ConditionError
@@ -25,7 +25,7 @@ type Refusal struct {
 	Seen kv.Index
 }
 
-// Unwrap returns the error for the caller of the store.
+// Unwrap returns the error for the caller of the metadata store.
 func (e *Refusal) Unwrap() error { return &e.ConditionError }
 
 // Machine applies the batches of a shard. It is not safe for concurrent use.
@@ -105,7 +105,7 @@ func atMost(v int64, b *kv.Batch, c *kv.Cond) bool {
 	return ok && sum <= c.Limit
 }
 
-// delta returns the sum of what b adds to the counter of key.
+// delta returns the total that b adds to the counter of key.
 func delta(b *kv.Batch, key []byte) int64 {
 	for i := range slices.Backward(b.Ops) { // additions are mostly at the end
 		if o := &b.Ops[i]; o.Kind == kv.OpAdd && bytes.Equal(o.Key, key) {

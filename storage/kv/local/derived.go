@@ -120,7 +120,7 @@ func journalKey(index kv.Index) []byte {
 	return binary.BigEndian.AppendUint32([]byte(journalPrefix), uint32(index%derived.JournalLen))
 }
 
-// journal notes the keys of a commit in its batch. The caller must hold the shard's lock.
+// journal records the keys of a commit in its batch. The caller must hold the shard's lock.
 func (sh *shard) journal(pb *pebble.Batch, index kv.Index, b *kv.Batch, e heldEvent) {
 	if sh.id != kv.Control || !sh.st.derived.on.Load() {
 		return
@@ -269,7 +269,7 @@ func (d *derivedDisk) Changed(after, upTo kv.Index, f func(key, end []byte, inde
 	for index := after + 1; index <= upTo; index++ {
 		value, err := d.get(journalKey(index))
 		noted, changed, _ := fsm.Split(value)
-		if noted != index { // overwritten, or part of an Import, or committed by a program without a journal
+		if noted != index { // overwritten, or part of an Import, or committed by a release without a journal
 			return cmp.Or(err, kv.ErrCompacted)
 		}
 		for fields := derived.Fields(changed); len(fields) > 0; {

@@ -22,15 +22,15 @@ const (
 
 	// maxCounted is the size of the largest shard that is compared. Counting takes about a third of a second then.
 	maxCounted = 1_000_000
-	// uncounted stands for the number of keys of a shard that was larger when Recount saw it.
+	// uncounted represents the number of keys of a shard that was larger when Recount saw it.
 	uncounted = 1 << 62
 
-	// format ends the identity. Heads of formerFormat have no number of keys, and their shards no tail.
+	// format is the suffix of the identity. Heads of formerFormat have no key count, and their shards no tail.
 	format, formerFormat = "format 6", "format 1"
 )
 
 // owns reports whether a head names this store, in a format that needs no conversion. The next commit writes the
-// current format, which older programs refuse.
+// current format, which older releases refuse.
 func (s *Store) owns(owner string) bool {
 	found, ok := strings.CutPrefix(owner, strings.TrimSuffix(s.identity, format))
 	return ok && slices.Contains([]string{format, "format 5", "format 4", "format 3", "format 2"}, found)
@@ -112,7 +112,7 @@ func (s *Store) checkShards(ctx context.Context, heads []kv.Value) (partial erro
 // a head is missing.
 func (s *Store) Recount(ctx context.Context) error { return s.recount(ctx, true) }
 
-// recount gives a tail and the number of their keys to all shards, or to those of formerFormat.
+// recount writes the tail and the key count of all shards, or only of those in formerFormat.
 func (s *Store) recount(ctx context.Context, all bool) error {
 	heads, err := s.readRows(ctx, headKey)
 	if err != nil {

@@ -18,17 +18,18 @@ const (
 	opCommit = 1 // kv.Reserve, batch -> index; or 0 and the condition that failed
 	opGet    = 2 // keys -> revision and data of the first; then a status and these fields for some more
 	opIndex  = 3 // -> index
-	opView   = 4 // -> index; then the call goes on with frames of opGet and opScan, without a shard, until an empty one
+	// -> index; then the call continues with frames of opGet and opScan, without a shard, until an empty one
+	opView   = 4
 	opScan   = 5 // see scan
 	opEvents = 6 // index, milliseconds to wait -> news (see appendNews), events
 
 	// See share.Router.
 	opResume = 7 // index, sums -> delta (see sendDelta), news
 	opDelta  = 8 // token, milliseconds to wait -> delta, news
-	opSync   = 9 // token, perhaps the sum of the last news -> index, whether the share is unchanged, news
+	opSync   = 9 // token, perhaps the hash of the last news -> index, whether the share is unchanged, news
 
 	// Each has one frame in either direction.
-	opSingle = 10 // opResume or opDelta, the sum of the last news, its fields -> its response, or kv.ErrTooLarge
+	opSingle = 10 // opResume or opDelta, the hash of the last news, its fields -> its response, or kv.ErrTooLarge
 	opOpen   = 11 // -> index, id of a view
 	opRead   = 12 // id, a frame of opView -> its response
 )

@@ -20,7 +20,7 @@ type follower struct {
 	share.Rules
 	st      *Store
 	copy    *share.Copy
-	awaited chan struct{} // tells that somebody waits for the next delta
+	awaited chan struct{} // signals that a caller is waiting for the next delta
 	stopped chan struct{}
 	commits joiner
 
@@ -33,7 +33,7 @@ type follower struct {
 	mu             sync.Mutex
 	floor          kv.Index           // the last commit that this node has seen
 	due, succeeded uint64             // calls of sync: the first after saw(0), and the last good one
-	listings       []listing          // that wait for their rows
+	listings       []listing          // listings that wait for their rows
 	interrupt      context.CancelFunc // ends the wait for a delta
 }
 
@@ -71,7 +71,7 @@ func (st *Store) follower(s kv.Shard) *follower {
 	return st.share.Load()
 }
 
-// fetchNow says that somebody waits for the next delta.
+// fetchNow indicates that somebody waits for the next delta.
 func (f *follower) fetchNow() {
 	select {
 	case f.awaited <- struct{}{}:

@@ -11,7 +11,7 @@
 //   - Concurrent Gets share calls. A Get may wait up to 250 ms for the call of another Get.
 //   - Watchers share the events that they fetch. While commits follow each other closely, those of other nodes arrive
 //     up to 50 ms late.
-//   - Concurrent batches for the control shard, also those of several nodes, may share a commit and its index.
+//   - Concurrent batches for the control shard, including those of several nodes, may share a commit and its index.
 //
 // # Dependencies
 //
@@ -42,7 +42,7 @@ const retryPause = 50 * time.Millisecond
 // Config configures a Store. The caller closes Node after the store.
 type Config struct {
 	Node    *peer.Node
-	Shards  int           // of the servers
+	Shards  int           // number of shards of the servers
 	Timeout time.Duration // how long a read or a commit looks for a server that has a majority
 
 	Heartbeats string // see ServerConfig
@@ -82,7 +82,7 @@ func Open(cfg Config) *Store {
 	return st
 }
 
-// SetServers says which nodes have replicas.
+// SetServers describes which nodes have replicas.
 func (st *Store) SetServers(ids []string) { st.servers.set(ids) }
 
 // Silent reports whether a node was unreachable for the server when the server last sent events.
@@ -90,7 +90,7 @@ func (st *Store) Silent(id string) bool {
 	return slices.Contains(strings.Fields(string(st.silent.Load().ids)), id)
 }
 
-// readNews reads what appendNews has appended.
+// readNews reads the output of appendNews.
 func (st *Store) readNews(d *peer.Decoder) {
 	st.servers.prefer(string(d.Bytes()))
 	if ids := d.Bytes(); string(ids) != sameNews {

@@ -126,7 +126,7 @@ func (f *feed) next(ctx context.Context, after kv.Index) ([]kv.Event, error) {
 	return events, err
 }
 
-// pause lets events gather, unless somebody waits for them.
+// pause waits for events to accumulate, unless a caller is waiting for them.
 func (f *feed) pause(ctx context.Context, after kv.Index) {
 	t := time.NewTimer(gather - time.Since(f.fetched))
 	defer t.Stop()
@@ -161,7 +161,7 @@ func (st *Store) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watch
 
 type watcher struct {
 	feed    *feed
-	at      kv.Index // of the last event that was returned
+	at      kv.Index // commit index of the last event that was returned
 	pending []kv.Event
 	life    context.Context
 	close   func()

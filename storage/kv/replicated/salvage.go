@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
-// Salvage gives a state all that the stopped nodes of a cluster have left. It is the last resort when the majority is
-// lost permanently, and none of those nodes may ever rejoin its groups.
+// Salvage merges into a state store all data that survives on a cluster's stopped nodes. It is the last resort when the
+// majority is lost permanently, and none of those nodes may ever rejoin its groups.
 //
 // For each shard, state gets the newest of the other states, which have only committed entries. Then it gets the rest
 // of the log that would win an election among logs, including entries that may not be committed. A damaged state or
@@ -92,7 +92,7 @@ func replayNewest(
 	}
 }
 
-// applyEntry applies an entry to the state of a stopped node, without a sync. A batch that is refused is no error.
+// applyEntry applies an entry to the state of a stopped node, without a sync. A batch that is refused is not an error.
 func applyEntry(ctx context.Context, state *local.Store, s kv.Shard, e *raft.Log) (err error) {
 	var c command
 	if e.Type == raft.LogCommand {
@@ -108,7 +108,7 @@ func applyEntry(ctx context.Context, state *local.Store, s kv.Shard, e *raft.Log
 }
 
 // entryAfter returns the entry after an index from the first log that can read the entry, or nil at the end. A log
-// whose term at the index differs from that of a newer log is from a deposed leader, and is left out.
+// whose term at the index differs from that of a newer log is from a deposed leader, and is omitted.
 func entryAfter(ctx context.Context, newestFirst []salvagedLog, index uint64, usable func(error) error) (
 	*raft.Log, error,
 ) {

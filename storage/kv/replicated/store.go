@@ -51,7 +51,7 @@ type Config struct {
 	Election time.Duration // how long a leader may be silent before another is elected
 	Timeout  time.Duration // how long a read or a commit waits for a majority
 
-	// What the logs keep; see retention.go. A node that needs more gets a snapshot.
+	// Log retention limits; see retention.go. A node that needs more gets a snapshot.
 	Kept      uint64        // entries of each shard that are always kept
 	KeptBytes uint64        // bytes of each shard for an unreachable node, or the size of the shard if that is more
 	KeptTime  time.Duration // how long entries are kept for an unreachable node
@@ -78,7 +78,7 @@ func Default() Config {
 
 // Store implements kv.Store on one node.
 type Store struct {
-	encodings sync.Pool // of *peer.Message; see encoding
+	encodings sync.Pool // holds *peer.Message; see encoding
 
 	cfg    Config
 	id     string
@@ -90,7 +90,7 @@ type Store struct {
 	marked     bool // the log has keyOutdated; guarded by recalling
 	heartbeats heartbeats
 	followers  followers
-	batches    sync.Pool // of *kv.Batch, for entries while they are applied
+	batches    sync.Pool // holds *kv.Batch, for entries while they are applied
 
 	life  context.Context // ends when the store fails or is closed
 	end   context.CancelCauseFunc

@@ -80,7 +80,7 @@ func (st *Store) loadOutdated() error {
 	return errors.Join(err, st.Err())
 }
 
-// markOutdated makes this node outdated in all shards, also after a restart.
+// markOutdated makes this node outdated in all shards, even after a restart.
 func (st *Store) markOutdated() {
 	for _, g := range st.groups {
 		g.outdated.Store(true)
@@ -205,6 +205,6 @@ func (st *Store) record(id string, applied positions) {
 	if len(applied) > 0 && !slices.Equal(applied, before) {
 		b := new(kv.Batch)
 		b.Put([]byte(keyWitness+id), applied.append(nil))
-		_, _ = st.cfg.Log.Commit(st.life, kv.Control, b) // the next round tries again
+		_, _ = st.cfg.Log.Commit(st.life, kv.Control, b) // the next round retries
 	}
 }

@@ -9,18 +9,19 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
-// graph holds what all rows have declared as of one commit, and what each node has yet to be told. The declarations are
-// in a table, which a large region has on the disk. Only the topics of the sessions and two caches are in memory.
+// graph holds the routing declarations of all rows as of one commit, and the changes not yet sent to each node. The
+// declarations are in a table, which a large region has on the disk. Only the topics of the sessions and two caches are
+// in memory.
 type graph struct {
 	rules    Rules
 	index    kv.Index
 	table    *derived.Table
 	rows     rowCache
 	leave    func(node, topic string) // see Router.OnLeave
-	topics   map[string]*topic        // those that have sessions
+	topics   map[string]*topic        // only those that have sessions
 	recent   recentValues
 	passed   passedRows
-	sessions map[string]*session // by node
+	sessions map[string]*session // keyed by node
 	routes   Routes              // scratch of set
 }
 
@@ -50,10 +51,11 @@ const (
 // recentLen is about half of the bytes that recentValues holds.
 const recentLen = 8 << 20
 
-// recentValues holds the values of the latest commits by their sums, so that most deltas read nothing from the store.
+// recentValues holds the values of the latest commits by their sums, so that most deltas read nothing from the metadata
+// store.
 type recentValues struct {
 	young, old map[uint64]kv.Value
-	bytes      int // of the commits in young
+	bytes      int // total size of the commits in young
 }
 
 func (c *recentValues) get(sum uint64) (kv.Value, bool) {
@@ -64,7 +66,7 @@ func (c *recentValues) get(sum uint64) (kv.Value, bool) {
 	return v, ok
 }
 
-// maxPassed is the number of keys at which passedRows begins again, and the number of commits that it looks back.
+// maxPassed is the number of keys at which passedRows restarts, and the number of commits that it looks back.
 const maxPassed = 4096
 
 // passedRows holds the keys of the broadcast rows that have changed after the commit floor.
@@ -100,8 +102,8 @@ func (g *graph) apply(ev kv.Event) {
 	g.table.Advance(ev.Index)
 }
 
-// set takes note of a row that was put, or deleted if the revision is 0. It returns the sum of the row, or 0 if the
-// graph does not need the value.
+// set records a row that was put, or deleted if the revision is 0. It returns the sum of the row, or 0 if the graph
+// does not need the value.
 func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 	rule := find(g.rules, key)
 	if rule == nil || !rule.routed() {
@@ -164,7 +166,7 @@ func (g *graph) count(declarer *row, arrows []arrow, n int) {
 	}
 }
 
-// updateTopics tells the topics and sessions for which a row has changed. written says that its value has.
+// updateTopics notifies the affected topics and sessions that a row has changed. written means that its value changed.
 func (g *graph) updateTopics(key string, before, after row, written bool) {
 	newSummary := !bytes.Equal(before.summary, after.summary)
 	for in := range eachOfEither(before.in, after.in) {

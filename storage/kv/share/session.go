@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// session is what a Router knows of one node.
+// session is a Router's state for one node.
 type session struct {
 	node     string
-	token    uint64 // of the last Delta; while it is 0, the session collects no changes
+	token    uint64 // token of the last Delta; while it is 0, the session collects no changes
 	seen     time.Time
 	topics   map[string]bool
 	relinked bool            // topics is out of date
@@ -75,7 +75,7 @@ func (g *graph) end(node string) {
 	}
 }
 
-// relink gives a session the topics that it reaches now.
+// relink recomputes the topics that a session can reach.
 func (g *graph) relink(s *session) {
 	if !s.relinked {
 		return
@@ -126,7 +126,7 @@ func (g *graph) markMembers(s *session, topic string) {
 	}
 }
 
-// kindOf says how a row is in the share of a session.
+// kindOf describes how a row is in the share of a session.
 func (s *session) kindOf(r row) Kind {
 	kind := Removed
 	for _, m := range r.in {
@@ -137,10 +137,10 @@ func (s *session) kindOf(r row) Kind {
 	return kind
 }
 
-// markMissing marks the rows of a session's share whose sums are not among the keys of stale. For the sums that it
+// markMissing marks the rows of a session's share whose hashes are not among the keys of stale. For the hashes that it
 // finds, it sets stale to false.
 func (g *graph) markMissing(s *session, stale map[uint64]bool) {
-	seed, whole := maphash.MakeSeed(), make(map[uint64]bool, len(stale)) // by the hash of the key
+	seed, whole := maphash.MakeSeed(), make(map[uint64]bool, len(stale)) // keyed by the hash of the key
 	for topic := range s.topics {
 		for key, value := range g.table.Scan(membersOf(topic), "") {
 			kind, sum := decodeMember(value)
@@ -158,8 +158,8 @@ func (g *graph) markMissing(s *session, stale map[uint64]bool) {
 	maps.DeleteFunc(s.changed, func(key string, _ bool) bool { return whole[maphash.String(seed, key)] })
 }
 
-// changes returns what a session has yet to be told. Unless complete is true, some changes of the kinds Held and Passed
-// lack their values, and have the revision 0.
+// changes returns the changes not yet sent to a session. Unless complete is true, some changes of the kinds Held and
+// Passed lack their values, and have the revision 0.
 func (g *graph) changes(s *session) (all []Change, complete bool) {
 	g.relink(s)
 	all, complete = make([]Change, 0, len(s.changed)), true

@@ -16,8 +16,8 @@ import (
 // record is the content of the file that marks a directory as a replica.
 type record struct {
 	Epoch   uint64   `json:"epoch"`   // 0 until the replica has been complete once
-	ID      uint64   `json:"id"`      // 0 if an older program has written the record
-	Members []uint64 `json:"members"` // the IDs of all replicas, also of those that are left out
+	ID      uint64   `json:"id"`      // 0 if an older release has written the record
+	Members []uint64 `json:"members"` // the IDs of all replicas, also of those that are omitted
 }
 
 // recordSize is one sector, so that a record can be overwritten atomically, also on a full disk.
@@ -66,7 +66,7 @@ func newest(records []record) (last record, certain bool) {
 			found = append(found, r.ID)
 		}
 	}
-	if last.ID == 0 { // older programs had three replicas, and wrote nothing before epoch 2
+	if last.ID == 0 { // older releases had three replicas, and wrote nothing before epoch 2
 		return last, last.Epoch > 0 && len(found) >= 2 || last.Epoch == 1
 	}
 	missing := slices.DeleteFunc(slices.Clone(last.Members), func(id uint64) bool { return slices.Contains(found, id) })
@@ -95,7 +95,8 @@ func readRecord(fsys vfs.FS, dir string) (r record, err error) {
 		return r, err
 	}
 	var check uint64
-	if _, err := fmt.Sscan(string(text), &r.Epoch, &check); err == nil && check == ^r.Epoch { // of an older program
+	// written by an older release
+	if _, err := fmt.Sscan(string(text), &r.Epoch, &check); err == nil && check == ^r.Epoch {
 		return r, nil
 	}
 	body, sum, _ := bytes.Cut(bytes.TrimSpace(text), []byte(" "))

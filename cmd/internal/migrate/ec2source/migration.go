@@ -5,7 +5,7 @@
 //   - The package keeps no state. Each copy is created together with tags that name its original, and each run compares
 //     both sides. So a run may be killed anywhere.
 //   - The source is only read, except for the snapshots of [Config.AllowSnapshots].
-//   - Resources of the target that are not from this source stay as they are. No copied disk is deleted or booted.
+//   - Resources of the target that are not from this source are left unchanged. No copied disk is deleted or booted.
 //   - What cannot be copied is reported, and does not stop the rest. Only a failed connection interrupts a run.
 //
 // The package uses only the public APIs of the target.
@@ -55,11 +55,11 @@ type (
 const (
 	idTag     = image.SourceTag
 	sourceTag = "aureole:source"        // the host name and the port of the source
-	digestTag = "aureole:source-digest" // of the content with which a volume was created
+	digestTag = "aureole:source-digest" // digest tag of the content with which a volume was created
 	temporary = "temporary"             // as the idTag: only the migration needs the resource
 )
 
-// cloud has the clients of one side.
+// cloud holds the clients of one side.
 type cloud struct {
 	ec2, iam, s3, ebs, cloudFormation *queryclient.Client
 	account                           string
@@ -112,14 +112,14 @@ type migration struct {
 	run      *migrate.Run
 	from, to cloud
 	source   string            // the value of sourceTag
-	ids      map[string]string // of the copies, by the ids of their originals; also zones and ARNs of policies
+	ids      map[string]string // IDs of the copies, by the ids of their originals; also zones and ARNs of policies
 	failure  error             // has interrupted the run
 
 	zones        map[string]string // the zones in ids
 	untranslated map[string]bool   // ARNs of managed policies with a restriction that the target cannot express
 
-	defaultVPC string  // of the target
-	instances  []*node // of the source
+	defaultVPC string  // the target's default VPC
+	instances  []*node // instances of the source
 }
 
 // Copy runs a migration into an account, whose keys target has. It returns what has interrupted the run.

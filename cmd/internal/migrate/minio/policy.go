@@ -37,7 +37,7 @@ func (l *list) UnmarshalJSON(data []byte) error {
 	err := json.Unmarshal(data, &values)
 	for _, v := range values {
 		text := string(v)
-		_ = json.Unmarshal(v, &text) // a number or a boolean stays as it is written
+		_ = json.Unmarshal(v, &text) // a number or a boolean is left unchanged written
 		if string(v) != "null" {
 			*l = append(*l, text)
 		}
@@ -55,7 +55,7 @@ type statement struct {
 
 // translatePolicy returns the part of a policy that is about S3, or "" if there is no such part. The same words mean
 // other things in MinIO, so the result has other actions and resources: it allows no more and denies no less. notes
-// says what is left out, and what differs.
+// says what is omitted, and what differs.
 func translatePolicy(original []byte, ofBucket bool) (document string, notes []string, err error) {
 	var p struct {
 		Version   string

@@ -49,7 +49,7 @@ func (s *statement) translate(all []action, ofBucket bool) (out []statement, wit
 		untagged.require("StringEquals", operation, readsWithoutTags[:]...)
 		add(untagged, reads)
 	}
-	if ofBucket { // whose policy may not combine tags with these actions. They give an unsigned request nothing
+	if ofBucket { // a bucket policy may not combine tags with these actions. They give an unsigned request nothing
 		reads = slices.DeleteFunc(reads, func(a action) bool {
 			return a.name == "s3:GetIncompleteUpload" || strings.HasSuffix(a.name, "ForReplication")
 		})
@@ -85,7 +85,7 @@ func (s *statement) withoutTags() (_ statement, applies bool) {
 			case !strings.HasPrefix(key, existingTag):
 				others[key], t.Condition[operator] = values, others
 			case operator == "Null" && len(values) == 1:
-				absent, _ := strconv.ParseBool(values[0]) // MinIO has checked it
+				absent, _ := strconv.ParseBool(values[0]) // already validated by MinIO
 				applies = applies && absent
 			case strings.HasPrefix(operator, "String") && !strings.HasSuffix(operator, "IfExists"):
 				applies = applies && strings.HasPrefix(operator, "StringNot")

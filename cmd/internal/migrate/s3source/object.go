@@ -18,7 +18,7 @@ import (
 // md5ETag matches an ETag that may be computed as in S3.
 var md5ETag = regexp.MustCompile(`^[0-9a-fA-F]{32}(-[1-9][0-9]{0,4})?$`)
 
-// version names a version. An empty id is not sent.
+// version identifies a version. An empty id is not sent.
 type version struct{ bucket, key, id string }
 
 func (v version) request(method string, subresource ...string) s3client.Request {
@@ -57,7 +57,7 @@ func (s *Source) open(ctx context.Context, v version, body bool, etag string, si
 		return nil, err
 	}
 	if etag != "" && etag != o.ETag && size > 0 && !o.OpaqueETag && (v.id == "" || v.id == "null") {
-		err = migrate.ErrChanged // the time in the listing is that of another body
+		err = migrate.ErrChanged // the time in the listing is that of another object
 	} else {
 		err = s.complete(ctx, v, o)
 	}

@@ -22,19 +22,20 @@ import (
 const (
 	maxPage     = 8 << 20 // bytes of a page of a listing
 	maxDocument = 1 << 20 // bytes of any other document
-	maxElements = 50_000  // of any document; a decoded element is much larger than its text
+	maxElements = 50_000  // per document; a decoded element is much larger than its text
 	maxBuckets  = 100_000
 )
 
 // Source implements migrate.Source and migrate.Prober.
 type Source struct {
 	Client *s3client.Client
-	// MinIO says that the source has no ACLs, lists all versions at any page size, and always counts tags in a header.
+	// MinIO indicates that the source has no ACLs, lists all versions at any page size, and always counts tags in a
+	// header.
 	MinIO bool
 	// Parts may return the parts of a version by other means than S3. It may be nil.
 	Parts func(ctx context.Context, bucket, key, versionID string) ([]migrate.Part, error)
 
-	noTags, noACLs, noAttributes atomic.Bool // the store has shown that it lacks the operation
+	noTags, noACLs, noAttributes atomic.Bool // the source server has shown that it lacks the operation
 }
 
 // decode is xml.Unmarshal with a limit.
@@ -62,7 +63,7 @@ func (s *Source) page(ctx context.Context, bucket string, query url.Values, out 
 	return err
 }
 
-// unsupported reports whether an error says that a store lacks an operation.
+// unsupported reports whether an error indicates that a store lacks an operation.
 func unsupported(err error) bool {
 	e, ok := errors.AsType[*s3client.Error](err)
 	return ok && (e.Status == http.StatusNotImplemented || e.Status == http.StatusMethodNotAllowed ||

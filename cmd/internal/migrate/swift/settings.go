@@ -111,7 +111,7 @@ func (c *container) translate(bucket string, h http.Header) migrate.Settings {
 	}
 }
 
-// setTags makes tags of the metadata that is no setting.
+// setTags makes tags of the metadata that is not a setting.
 func (c *container) setTags(h http.Header) {
 	var tags []tagging.Tag
 	var elements []string
@@ -177,7 +177,7 @@ func (c *container) setPolicy(bucket, acl string) {
 			statements = append(statements, statement)
 		}
 	}
-	if statements != nil { // of strings, which cannot fail
+	if statements != nil { // encoding strings cannot fail
 		c.publicACL = acl
 		c.documents["policy"], _ = json.Marshal(map[string]any{"Version": "2012-10-17", "Statement": statements})
 	}

@@ -34,18 +34,18 @@ var ErrNoCredentials = errors.New("set ST_USER and ST_KEY, the OS_* variables of
 type Source struct {
 	client
 	account  string
-	header   http.Header // of the account
+	header   http.Header // header of the account
 	reported sync.Once
-	current  atomic.Pointer[container] // of the latest call of Settings
+	current  atomic.Pointer[container] // the container from the latest call of Settings
 }
 
 // Open signs in at the address, with the variables of Swift's command line client. If there is only OS_AUTH_TOKEN, the
-// address is that of the account.
+// address belongs to the account.
 func Open(ctx context.Context, address string, getenv func(string) string) (*Source, error) {
 	transport := &http.Transport{
 		Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 64, IdleConnTimeout: timeout / 2,
 		MaxResponseHeaderBytes: 64 << 10,
-		DisableCompression:     true, // or an object with Content-Encoding would be unpacked
+		DisableCompression:     true, // otherwise an object with Content-Encoding would be unpacked
 	}
 	if name := getenv("OS_CACERT"); name != "" {
 		pem, err := os.ReadFile(name)

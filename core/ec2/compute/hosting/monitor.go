@@ -36,17 +36,17 @@ type hostMonitor struct {
 	hosts    map[string]*watchedHost
 	listed   bool      // hosts is complete; a placement before that would take gateways from their hosts
 	checked  time.Time // the last tick
-	due      time.Time // of the next tick
+	due      time.Time // time of the next tick
 	starved  time.Time // when a tick last came late
 	returned time.Time // when one of many late hosts last renewed its lease
 	late     int       // how many hosts had been silent for half of their lease at the last tick
 	changed  bool      // the record of a host was written since the last tick
 }
 
-// watchedHost is what the monitor has observed of a host.
+// watchedHost is the monitor's view of a host.
 type watchedHost struct {
 	lease         records.HostLease
-	revision      kv.Index      // of the lease
+	revision      kv.Index      // revision of the lease
 	renewed       bool          // since the last tick
 	silent        time.Duration // since the first tick after the last renewal
 	lost, removed bool
@@ -96,7 +96,7 @@ func (m *hostMonitor) host(id []byte) *watchedHost {
 	return h
 }
 
-// put takes note of a row. Whoever lists the hosts reports a row that cannot be decoded.
+// put applies a changed row. Decoding errors are ignored here, because listing the hosts reports them.
 func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
 	split := min(len(key), len(records.HostPrefix))
 	rest := key[split:]
@@ -118,7 +118,7 @@ func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
 			return
 		}
 		h := m.host(rest)
-		if revision > h.recordRevision { // the watch may repeat what the list has seen
+		if revision > h.recordRevision { // the watch may replay changes that the initial list included
 			h.record, h.recordRevision = &now, revision
 		}
 		if h.lost || now.State == records.HostLost || now.Draining {
@@ -146,7 +146,7 @@ func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
 func (m *hostMonitor) reconcile(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
 	ended, next := m.tick(time.Now())
 	for id, revision := range ended {
-		if err := m.endLease(ctx, id, revision); err != nil { // the next tick tries again
+		if err := m.endLease(ctx, id, revision); err != nil { // the next tick retries
 			m.log.Debug("cannot expire a host's lease", "host", id, "err", err)
 		}
 	}

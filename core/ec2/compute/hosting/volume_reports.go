@@ -30,7 +30,7 @@ func (s *Service) VolumesWithWork(ctx context.Context, host string) ([]string, e
 // VolumeWithWork returns a volume by its id alone, or nil if its host has nothing to do for it.
 func (s *Service) VolumeWithWork(ctx context.Context, host, id string) (d *records.Volume, err error) {
 	d, _, err = volumeWithWork(s.store.Latest(ctx), host, id)
-	if err != nil || d.Host != host { // it may have left between the two reads
+	if err != nil || d.Host != host { // it may have moved to another host between the two reads
 		return nil, records.IgnoreNotFound(err)
 	}
 	return d, nil
@@ -66,7 +66,7 @@ func (s *Service) VolumesOn(ctx context.Context, host string) (map[string]*recor
 	return all, err
 }
 
-// VolumeCounts returns for each of some hosts how many volumes have their files or copies there.
+// VolumeCounts returns for each of the given hosts how many volumes have their files or copies there.
 func (s *Service) VolumeCounts(ctx context.Context, hosts ...string) (map[string]int, error) {
 	counts := map[string]int{}
 	return counts, s.store.View(ctx, func(v kv.View) error {
@@ -110,7 +110,7 @@ func (s *Service) reportVolumes(
 	})
 }
 
-// errLeft ends a report without a commit.
+// errLeft aborts a report without a commit.
 var errLeft = errors.New("hosting: the volume has left the host")
 
 // reportVolume changes a volume, unless it is gone or has left the host that has seen it.
@@ -130,7 +130,7 @@ func (s *Service) reportVolume(
 }
 
 // VolumeCreated records that a volume has its files, or, with a problem, that it has none and will get none.
-// observed.Filling says whether a new volume has yet to be filled. A mirror takes the place of files that are lost.
+// observed.Filling says whether a new volume has yet to be filled. A mirror replaces files that are lost.
 func (s *Service) VolumeCreated(ctx context.Context, observed *records.Volume, problem string) error {
 	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
 		if problem != "" && d.Protected() && d.PlacementEpoch == observed.PlacementEpoch {
@@ -150,7 +150,7 @@ func (s *Service) VolumeCreated(ctx context.Context, observed *records.Volume, p
 	})
 }
 
-// VolumeFilling records how many percent of a volume are filled, or why the rest cannot be.
+// VolumeFilling records a volume's initialization progress in percent, or why it cannot continue.
 func (s *Service) VolumeFilling(ctx context.Context, observed *records.Volume, percent int, problem string) error {
 	if d, err := s.store.Volume(ctx, observed.Account, observed.ID); err != nil || percent <= d.FilledPercent &&
 		(problem == "" || problem == d.FillError) {
@@ -186,7 +186,7 @@ func (s *Service) NextLayer(ctx context.Context, observed *records.Volume) (n ui
 	return n, err
 }
 
-// VolumeModified records that the modification in observed is in force.
+// VolumeModified records that the modification in observed is in effect.
 func (s *Service) VolumeModified(ctx context.Context, observed *records.Volume) error {
 	return s.reportVolume(ctx, observed, func(tx *records.Tx, d *records.Volume) error {
 		if d.Modification.Number == observed.Modification.Number {
@@ -218,8 +218,8 @@ func (s *Service) FreezeGroup(ctx context.Context, observed *records.Volume) (al
 	return all, err
 }
 
-// VolumesFrozen records that volumes of a host are written in the given layers from now on. quiesced says that their
-// file systems were frozen.
+// VolumesFrozen records that volumes of a host are written in the given layers from now on. quiesced indicates that
+// their file systems were frozen.
 func (s *Service) VolumesFrozen(
 	ctx context.Context, host, account string, layers map[string]uint32, quiesced bool,
 ) error {

@@ -39,7 +39,7 @@ func (s *Service) reconcileImport(ctx context.Context, key string) (controller.R
 }
 
 // runImport runs one import. It returns an error only if the failure is not the import's own fault, so that it can be
-// tried again.
+// retried.
 func (s *Service) runImport(ctx context.Context, t *records.Import) error {
 	var img *records.Image
 	var format string
@@ -131,7 +131,7 @@ func (s *Service) failImport(v kv.View, b *kv.Batch, t *records.Import, failure 
 func (s *Service) fetchImport(
 	ctx context.Context, t *records.Import, files *diskfile.Workspace,
 ) (img *records.Image, format string, err error) {
-	// The permissions are those that the principal has now, not those at the time of the request.
+	// Use the principal's current permissions, which may have changed since the request.
 	who, err := s.iam.LastingPrincipal(ctx, t.Principal)
 	if err != nil {
 		return nil, "", err

@@ -41,7 +41,7 @@ func GetHost(r Reader, id string) (h *HostUsage, err error) {
 	return h, errors.Join(IgnoreNotFound(err), verr, merr)
 }
 
-// Hosts is like GetHost for all hosts, in the order of their ids. Their lists are shared and must not be changed.
+// Hosts is like GetHost for all hosts, sorted by id. Their lists are shared and must not be changed.
 func (s *Store) Hosts(v kv.View) (all []HostUsage, _ error) {
 	scan := func(prefix string, each func(rest []byte, it kv.Iterator) error) (err error) {
 		it := v.Scan(PrefixRange(prefix))
@@ -85,7 +85,7 @@ func (h *HostUsage) RequireUnchanged(b *kv.Batch) {
 	b.IfRevision(LeaseRow(h.ID), h.LeaseRevision)
 }
 
-// Host returns a host and its free capacity: that of the view, less what this change reserves. It returns nil if there
+// Host returns a host and its free capacity in the view, minus this transaction's reservations. It returns nil if there
 // is no such host. The result points into Hosts, and is valid until further hosts are loaded.
 func (tx *Tx) Host(id string) (*schedule.Host, error) {
 	if at, ok := tx.hostAt[id]; ok {

@@ -13,7 +13,7 @@ import (
 // The coordinator keeps these rows, so that a host need not follow all other hosts.
 const (
 	HostDigestPrefix = "compute.A"
-	// HostRangesRow has all addresses of all hosts: the first and the last address of each range, in 16 bytes each.
+	// HostRangesRow holds all addresses of all hosts: the first and the last address of each range, in 16 bytes each.
 	HostRangesRow = HostDigestPrefix + "r"
 	// HostsChangedRow is empty, and is written some time after the record of any host.
 	HostsChangedRow = HostDigestPrefix + "c"
@@ -37,7 +37,7 @@ func RelayedBlock(key []byte) (netip.Prefix, bool) {
 	return block, err == nil
 }
 
-// placingTopic is for the hosts that may be waiting for any host to take a volume or a mirror.
+// placingTopic is subscribed to by the hosts that may be waiting for any host to take a volume or a mirror.
 const placingTopic = "placing"
 
 // hostTopic has the record of a host, for that host and for the hosts whose volumes it mirrors.

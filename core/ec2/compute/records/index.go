@@ -19,7 +19,7 @@ import (
 const (
 	visibleImages    = "i" // /<viewer>/<owner or its alias>
 	visibleSnapshots = "s" // /<viewer>/<owner>
-	everybody        = "*" // the viewer of what is public
+	everybody        = "*" // public resources are indexed under this viewer
 
 	imagesUsing = "u/" // <snapshot, kernel or RAM disk>
 	warmImages  = "w/" // <owner>: images with fast launch
@@ -114,7 +114,7 @@ func visibleTerms(kind string, viewers []string, owner string) (terms []string) 
 	return terms
 }
 
-// Selection says which of the resources that an account may see a listing wants.
+// Selection describes which of the resources that an account may see a listing wants.
 type Selection struct {
 	Account string
 	// IDs, if not nil, are the resources, sorted. Those that the account cannot see are skipped. The other fields then
@@ -152,7 +152,7 @@ func eachID(ids []string, f func(id string) (bool, error)) error {
 	return nil
 }
 
-// list calls read with a snapshot of the store and the tags of an account.
+// list calls read with a snapshot of the metadata store and the tags of an account.
 func (s *Store) list(ctx context.Context, op, account string, read func(kv.View, *tags.Cursor) error) error {
 	return controlstore.View(ctx, s.kv, op, func(v kv.View) error {
 		tagged := tags.NewCursor(v, account)
@@ -160,8 +160,8 @@ func (s *Store) list(ctx context.Context, op, account string, read func(kv.View,
 	})
 }
 
-// EachImage calls f with the selected images and the tags that the account gave them, in the order of their ids, until
-// f returns false. An image that is selected by its id is also found for its owner if it has been deregistered.
+// EachImage calls f with the selected images and the tags that the account gave them, sorted by id, until f returns
+// false. An image that is selected by its id is also found for its owner if it has been deregistered.
 func (s *Store) EachImage(ctx context.Context, sel Selection, f func(*Image, tags.Set) bool) error {
 	return s.list(ctx, "compute.EachImage", sel.Account, func(v kv.View, tagged *tags.Cursor) error {
 		return s.each(v, visibleImages, sel, func(id string) (bool, error) {
@@ -184,8 +184,8 @@ func (s *Store) EachImage(ctx context.Context, sel Selection, f func(*Image, tag
 	})
 }
 
-// EachSnapshot calls f with the selected snapshots and the tags that the account gave them, in the order of their ids,
-// until f returns false.
+// EachSnapshot calls f with the selected snapshots and the tags that the account gave them, sorted by id, until f
+// returns false.
 func (s *Store) EachSnapshot(ctx context.Context, sel Selection, f func(*Snapshot, tags.Set) bool) error {
 	return s.list(ctx, "compute.EachSnapshot", sel.Account, func(v kv.View, tagged *tags.Cursor) error {
 		return s.each(v, visibleSnapshots, sel, func(id string) (bool, error) {
@@ -252,8 +252,8 @@ func (s *Store) WarmImages(v kv.View, account string) (ids []string, err error) 
 	return ids, err
 }
 
-// EachVolume calls f with the selected volumes that are not in the Recycle Bin, and their tags, in the order of their
-// ids, until f returns false or an error. v is the snapshot of the metadata store that the volumes come from.
+// EachVolume calls f with the selected volumes that are not in the Recycle Bin, and their tags, sorted by id, until f
+// returns false or an error. v is the snapshot of the metadata store that the volumes come from.
 func (s *Store) EachVolume(
 	ctx context.Context, sel Selection, f func(v kv.View, d *Volume, tagged tags.Set) (bool, error),
 ) error {

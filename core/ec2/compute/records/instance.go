@@ -78,7 +78,7 @@ func (i *Instance) Delay(boot uint32, text string) (changed bool) {
 	return true
 }
 
-// dropMemory makes an ordinary stop of a hibernation.
+// dropMemory turns a hibernation into an ordinary stop.
 func (i *Instance) dropMemory() {
 	i.Hibernated, i.Reason = false, NewReason(ReasonUserShutdown, "User initiated shutdown")
 }
@@ -89,7 +89,7 @@ func (i *Instance) HibernatedError() error {
 		"The instance '%s' is hibernated. Start it first, or stop it with Force to drop its memory.", i.ID).On(i.ID)
 }
 
-// reservedHosts returns the hosts on which an instance has processors and memory reserved. i may be nil.
+// reservedHosts returns the hosts on which an instance has CPUs and memory reserved. i may be nil.
 func (i *Instance) reservedHosts() []string {
 	switch {
 	case i == nil || !i.Active():
@@ -176,8 +176,8 @@ func (i *Instance) HasRoot() bool {
 // Leaving reports whether the volume is being detached.
 func (d *Disk) Leaving() bool { return d.State == Detaching || d.State == Busy }
 
-// updateHosts writes what follows for hosts from a change of an instance: their counters, with the condition that they
-// have capacity, and their assignments.
+// updateHosts writes the host rows derived from an instance change: their counters, with the condition that they have
+// capacity, and their assignments.
 func (tx *Tx) updateHosts(before, after *Instance) error {
 	for _, id := range without(after.reservedHosts(), before.reservedHosts()) {
 		h, err := tx.Host(id)
@@ -210,7 +210,7 @@ func (tx *Tx) updateHosts(before, after *Instance) error {
 // UserDataContext returns the context that the user data of an instance is sealed for.
 func UserDataContext(instance string) string { return "user-data/" + instance }
 
-// OpenUserData returns the user data in the clear; nil if the instance has none.
+// OpenUserData returns the user data in plaintext; nil if the instance has none.
 func (i *Instance) OpenUserData(sealer *iam.Sealer) ([]byte, error) {
 	if len(i.SealedUserData) == 0 {
 		return nil, nil

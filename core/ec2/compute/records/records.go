@@ -34,7 +34,7 @@ type Instance struct {
 	Interface    string `msg:"ni,omitempty"` // the primary network interface
 	PrivateIP    string `msg:"ip,omitempty"` // its private address, kept for host names after the interface is gone
 
-	// Quotas and hosts count VCPUs, which are those of the type, even if the guest gets fewer.
+	// VCPUs is the instance type's vCPU count. Quotas and host capacity use it even if the guest gets fewer.
 	CPU CPUOptions `msg:"cp,omitzero"`
 
 	Nested bool `msg:"nv,omitempty"` // CpuOptions.NestedVirtualization is enabled
@@ -70,7 +70,7 @@ type Instance struct {
 	Hibernated   bool `msg:"hb,omitempty"` // its memory is being saved, is saved, or is being restored
 
 	Created  int64 `msg:"cr"` // unix milliseconds
-	Launched int64 `msg:"la"` // of the last start
+	Launched int64 `msg:"la"` // time of the last start
 
 	// The desired state. Boot counts the starts and Reboots the reboots that were asked for.
 	Desired State  `msg:"ds"`
@@ -100,7 +100,8 @@ type Instance struct {
 
 	Checks StatusChecks `msg:"sc,omitzero"` // the last report of its host; Status says whether that still holds
 
-	InterfaceChanges []InterfaceChange `msg:"nc,omitempty"` // that its host has yet to make, in this order
+	// interface changes that its host has yet to make, in this order
+	InterfaceChanges []InterfaceChange `msg:"nc,omitempty"`
 	Fleet            string            `msg:"fl,omitempty"` // the id of the fleet that watches over it
 	SpotRequest      string            `msg:"sr,omitempty"` // empty for an On-Demand Instance
 	OneTime          bool              `msg:"ot,omitempty"` // a one-time Spot instance, which cannot be stopped
@@ -109,13 +110,13 @@ type Instance struct {
 	ReservedBy string         `msg:"cu,omitempty"` // the capacity reservation that it uses while it is active
 }
 
-// CapacityChoice says which capacity reservations an instance may use. The zero value means any open one, or none.
+// CapacityChoice describes which capacity reservations an instance may use. The zero value means any open one, or none.
 type CapacityChoice struct {
 	Preference string `msg:"p,omitempty"` // none, capacity-reservations-only, or empty
 	Target     string `msg:"t,omitempty"` // the id of the only reservation
 }
 
-// InterfaceChange asks a host to add the interface of a network interface to a VM, or to remove it.
+// InterfaceChange asks a host to hot-plug or unplug a VM's network interface.
 type InterfaceChange struct {
 	Interface  string `msg:"i"`
 	Attachment string `msg:"a"`
@@ -124,7 +125,7 @@ type InterfaceChange struct {
 	Force      bool   `msg:"f,omitempty"` // the guest is not asked to release the interface
 }
 
-// CPUOptions are the processors that the owner has chosen for a guest. The zero value means those of the type.
+// CPUOptions holds the user's choice of cores and threads. The zero value means the type's defaults.
 type CPUOptions struct {
 	Cores          int `msg:"c"`
 	ThreadsPerCore int `msg:"t"`
@@ -161,19 +162,19 @@ type Placement struct {
 // IsZero reports whether there is no group.
 func (p Placement) IsZero() bool { return p == Placement{} }
 
-// PlacementGroup keeps instances together or apart. What is a rack in EC2 is a host here.
+// PlacementGroup keeps instances together or apart. A host here corresponds to a rack in EC2.
 type PlacementGroup struct {
 	ID         string       `msg:"id"`
 	Name       string       `msg:"na"`
 	Strategy   string       `msg:"st"`           // cluster, spread or partition
-	Level      string       `msg:"lv,omitempty"` // of a spread: host or rack
+	Level      string       `msg:"lv,omitempty"` // level of a spread: host or rack
 	Partitions int          `msg:"pa,omitempty"`
-	Instances  int          `msg:"in,omitempty"` // that are not terminated
-	Zone       string       `msg:"az,omitempty"` // of the instances of a cluster group
+	Instances  int          `msg:"in,omitempty"` // instances that are not terminated
+	Zone       string       `msg:"az,omitempty"` // zone of the instances of a cluster group
 	Places     []GroupPlace `msg:"pl,omitempty"`
 }
 
-// GroupPlace says how many instances of a group have capacity on a host.
+// GroupPlace describes how many instances of a group have capacity on a host.
 type GroupPlace struct {
 	Host      string `msg:"h"`
 	Partition int    `msg:"p,omitempty"`
@@ -189,7 +190,7 @@ type Disk struct {
 	Delete   bool   `msg:"x,omitempty"` // DeleteOnTermination
 	Attached int64  `msg:"a,omitempty"` // unix milliseconds
 	State    string `msg:"e,omitempty"` // Attaching, Detaching or Busy; empty if it is attached
-	Force    bool   `msg:"f,omitempty"` // it is taken from a guest that does not let go
+	Force    bool   `msg:"f,omitempty"` // detach even if the guest does not release it
 	Plugged  uint32 `msg:"p,omitempty"` // the start of the instance during which it was attached, if any
 }
 
@@ -228,14 +229,14 @@ type Image struct {
 	Location     string   `msg:"lo,omitempty"`
 	RootName     string   `msg:"rn"`
 	Snapshot     string   `msg:"sn"`
-	SizeGiB      int      `msg:"sg"` // of the root disk
+	SizeGiB      int      `msg:"sg"` // size of the root disk
 	BootMode     string   `msg:"bm,omitempty"`
 	IMDS         string   `msg:"is,omitempty"` // v2.0 if the image requires tokens
 	ENA          bool     `msg:"en,omitempty"`
 	SRIOV        bool     `msg:"sr,omitempty"`
 	Public       bool     `msg:"pu,omitempty"`
 	Shared       []string `msg:"sh,omitempty"` // accounts and organizations with launch permission
-	Alias        string   `msg:"al,omitempty"` // of the owner, such as amazon
+	Alias        string   `msg:"al,omitempty"` // alias of the owner, such as amazon
 	Deprecated   int64    `msg:"dp,omitempty"` // unix milliseconds
 	Recycled     bool     `msg:"rc,omitempty"` // it is in the Recycle Bin
 
@@ -253,7 +254,7 @@ type Image struct {
 	Deregistered int64     `msg:"dr,omitempty"` // unix milliseconds
 	FromInstance string    `msg:"fi,omitempty"`
 	FromImage    string    `msg:"fm,omitempty"`
-	FromRegion   string    `msg:"fg,omitempty"` // of FromImage, if that is in the paired region
+	FromRegion   string    `msg:"fg,omitempty"` // source region of FromImage, if that is in the paired region
 	Disks        []Mapping `msg:"dk,omitempty"` // empty if the image was imported: its one disk is then in Source
 
 	Source     Source      `msg:"so"`
@@ -285,7 +286,7 @@ type Source struct {
 	Variables []byte `msg:"v,omitempty"`
 }
 
-// MaxVariables is the limit of Source.Variables in bytes. A usual store takes a twentieth of it.
+// MaxVariables is the limit of Source.Variables in bytes. A usual variable store uses a twentieth of it.
 const MaxVariables = 32 << 10
 
 // Blob is an object of the system's bucket.
@@ -305,7 +306,7 @@ type Import struct {
 	Platform     string `msg:"pl,omitempty"`
 	Format       string `msg:"fm,omitempty"`
 	Snapshot     string `msg:"sn,omitempty"` // instead of Image
-	KeyARN       string `msg:"ka,omitempty"` // of the key that encrypts it
+	KeyARN       string `msg:"ka,omitempty"` // key ARN of the key that encrypts it
 	Bucket       string `msg:"bu"`
 	Key          string `msg:"ke"`
 	Size         int64  `msg:"sz,omitempty"`
@@ -319,7 +320,7 @@ type Import struct {
 	Principal string `msg:"pc"`
 
 	OtherLocations []Location `msg:"mo,omitempty"` // the objects after the first
-	Stored         []Mapping  `msg:"so,omitempty"` // of the stored image that it restores
+	Stored         []Mapping  `msg:"so,omitempty"` // mappings of the stored image that it restores
 	// The snapshots of its disks so far, if the image is made of snapshots.
 	Snapshots []string `msg:"md,omitempty"`
 
@@ -331,10 +332,10 @@ type Import struct {
 type VolumeImport struct {
 	Zone    string `msg:"z"`
 	SizeGiB int    `msg:"s"`
-	URL     string `msg:"u"`           // of the manifest, without a query
-	Format  string `msg:"f"`           // of the disk image, as the client has declared
+	URL     string `msg:"u"`           // URL of the manifest, without a query
+	Format  string `msg:"f"`           // format of the disk image, as the client has declared
 	Bytes   int64  `msg:"b"`           // likewise
-	ID      string `msg:"i,omitempty"` // of the volume, once the task is completed
+	ID      string `msg:"i,omitempty"` // ID of the volume, once the task is completed
 }
 
 // BundleKey is the key pair for which an account encrypts its bundles.
@@ -358,7 +359,7 @@ type Host struct {
 	Hypervisor   string   `msg:"hy"` // libvirt, test or off
 	State        string   `msg:"st"` // up, lost, or down with Problem
 	Problem      string   `msg:"pb,omitempty"`
-	VCPUs        int64    `msg:"vc"` // that instances may use in total, with overcommit
+	VCPUs        int64    `msg:"vc"` // vCPUs that instances may use in total, with overcommit
 	MemoryMiB    int64    `msg:"mm"`
 	BootID       string   `msg:"bi,omitempty"` // the kernel's boot ID
 	Address      string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single node
@@ -373,9 +374,9 @@ type Host struct {
 	NoIPv6   bool     `msg:"n6,omitempty"`
 	LANs     []string `msg:"ln,omitempty"` // its subnets that overlap the pool, at most MaxLANs
 
-	// What the cluster says of the host. Times are unix milliseconds, and grow with every change.
+	// Host state maintained by the cluster. Times are unix milliseconds, and grow with every change.
 	Cordoned  bool  `msg:"co,omitempty"` // it gets no further instances
-	Draining  bool  `msg:"dg,omitempty"` // and its instances leave
+	Draining  bool  `msg:"dg,omitempty"` // its instances are being moved to other hosts
 	Removed   bool  `msg:"rm,omitempty"` // it never comes back
 	DrainedAt int64 `msg:"dt,omitempty"` // when the last drain was asked for
 	LostAt    int64 `msg:"lt,omitempty"` // when its lease last ended
@@ -384,7 +385,7 @@ type Host struct {
 // HostDisk is what a host has reported of the file system that holds its volumes.
 type HostDisk struct {
 	SizeMiB int64 `msg:"s"`
-	FreeMiB int64 `msg:"f"`           // that volumes may still take before their guests are paused
+	FreeMiB int64 `msg:"f"`           // free space that volumes may still take before their guests are paused
 	Full    bool  `msg:"x,omitempty"` // the host can make no further volume
 }
 

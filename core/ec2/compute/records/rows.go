@@ -55,7 +55,7 @@ const (
 	UsePrefix         = "compute.U" // <host, image or snapshot>/<account>: the account may use it
 )
 
-// families says whose budget the rows of this package count for.
+// families declares which account's metadata budget each of this package's rows is charged to.
 func families() []controlstore.Family {
 	// The unowned rows belong to hosts, or are small and come with an owned row or with stored bytes.
 	all := controlstore.Unowned(AssignmentPrefix, HostPrefix, BlockSumPrefix, LeasePrefix, TerminatedPrefix, CopyPrefix,
@@ -110,7 +110,7 @@ func VolumeWorkRow(host, volume string) []byte {
 // SnapshotRow is the key of a snapshot.
 func SnapshotRow(id string) []byte { return []byte(SnapshotPrefix + id) }
 
-// CopyRow is the key of the row that asks for the blocks of a pending copy of a snapshot.
+// CopyRow is the key of the row that requests the block transfer for a pending snapshot copy.
 func CopyRow(id string) []byte { return []byte(CopyPrefix + id) }
 
 // SettingsRow is the key of an account's settings.
@@ -168,7 +168,7 @@ func SplitAssignment(row []byte) (host, instance string, ok bool) {
 // Schema is the version of every record of this package.
 const Schema controlstore.Schema = 1
 
-// Reader has the methods that a view and a store have in common.
+// Reader holds the methods that a view and a store have in common.
 type Reader interface {
 	Get(key []byte) (kv.Value, error)
 }
@@ -293,12 +293,12 @@ func VolumeWorkOn(host string, row []byte) (volume string, ok bool) {
 	return cutPrefix(row, VolumeWorkPrefix, host, "/")
 }
 
-// ObsoleteVolumeRow is the key of the row that tells a former host of a volume to remove the files.
+// ObsoleteVolumeRow is the key of the row that tells a previous host of a volume to remove the files.
 func ObsoleteVolumeRow(host, volume string) []byte {
 	return []byte(ObsoleteVolumePrefix + host + "/" + volume)
 }
 
-// cutPrefix returns what follows some parts in a key. It allocates nothing for a key that begins otherwise.
+// cutPrefix returns the rest of a key after the given parts. It does not allocate if the key has another prefix.
 func cutPrefix(row []byte, parts ...string) (rest string, found bool) {
 	for _, part := range parts {
 		if row, found = bytes.CutPrefix(row, []byte(part)); !found {
@@ -308,7 +308,7 @@ func cutPrefix(row []byte, parts ...string) (rest string, found bool) {
 	return string(row), true
 }
 
-// Declaration declares the rows of this package. The packages that seal secrets in them declare those.
+// Declaration declares the rows of this package. Encrypted fields are declared by the packages that encrypt them.
 func Declaration() table.Declaration {
 	return table.Join(table.Quotas(reservations.Quota), meters(), table.Declaration{
 		Prefixes: []string{Prefix}, Families: families(), Hosts: shares(), Authority: authority(),

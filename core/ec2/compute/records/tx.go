@@ -22,7 +22,7 @@ type Tx struct {
 	View    kv.View
 	Batch   *kv.Batch
 	Now     time.Time
-	Clock   kv.Time // instead of Now, for periods at whose end something is deleted or no longer protected
+	Clock   kv.Time // use instead of Now for deadlines that delete data or lift a protection
 	Account string
 	// Hosts holds the hosts that have been loaded, with their free capacity less what the transaction has reserved.
 	Hosts []schedule.Host
@@ -34,14 +34,14 @@ type Tx struct {
 
 	store           *Store
 	networkTx       *network.Tx      // nil until first used
-	deltas          map[string]int64 // by the row of the counter
-	limits          map[string]int64 // of the counters that grow
+	deltas          map[string]int64 // keyed by the row of the counter
+	limits          map[string]int64 // limits of the counters that grow
 	uses            useSet
 	groups          []*GroupInTx
 	reservations    []*CapacityReservation // nil until first used
 	committed       []func(context.Context)
 	accountSettings *Settings                 // nil until first used
-	fastRestores    map[string][]*FastRestore // by snapshot
+	fastRestores    map[string][]*FastRestore // keyed by snapshot
 }
 
 // Begin returns a transaction of an account that reads v and fills b. Call [Tx.Finish] before b is committed.
@@ -69,7 +69,7 @@ func (s *Store) UpdateTx(ctx context.Context, op, account string, plan func(*Tx)
 	return nil
 }
 
-// AfterCommit has [Store.UpdateTx] call f once the transaction is committed.
+// AfterCommit registers f to be called by [Store.UpdateTx] after the commit.
 func (tx *Tx) AfterCommit(f func(context.Context)) { tx.committed = append(tx.committed, f) }
 
 // Network returns the part of the commit that changes the network.

@@ -21,10 +21,10 @@ import (
 // indexedRow exists once IndexOnce has completed.
 const indexedRow = UsePrefix
 
-// UseRow is the key of the row that says that an account may use a host, an image or a snapshot.
+// UseRow is the key of the row that indicates that an account may use a host, an image or a snapshot.
 func UseRow(thing, account string) []byte { return []byte(UsePrefix + thing + "/" + account) }
 
-// useSet holds the thing and the account of each row that is to be written.
+// useSet holds the referenced resource and the account of each row that is to be written.
 type useSet map[[2]string]bool
 
 // add adds the things that are in now and not in before.
@@ -52,7 +52,7 @@ func (all useSet) write(b *kv.Batch) {
 	}
 }
 
-// things returns what a volume, which may be nil, uses.
+// things returns the resources that a volume references. The volume may be nil.
 func (d *Volume) things() []string {
 	if d == nil {
 		return nil
@@ -60,7 +60,7 @@ func (d *Volume) things() []string {
 	return []string{d.Host, d.MirrorHost, d.Image, d.From.Snapshot}
 }
 
-// things returns what an instance, which may be nil, uses.
+// things returns the resources that an instance references. The instance may be nil.
 func (i *Instance) things() []string {
 	if i == nil {
 		return nil
@@ -68,7 +68,7 @@ func (i *Instance) things() []string {
 	return []string{i.Source.Disk.Image(), i.Source.Kernel.Image(), i.Source.Initrd.Image()}
 }
 
-// eachKey calls f with what follows prefix in each key that begins with it, until f returns false.
+// eachKey calls f with the suffix of each key that begins with prefix, until f returns false.
 func eachKey(v kv.View, prefix string, f func(rest string) bool) error {
 	it := v.Scan(PrefixRange(prefix))
 	for ok := it.First(); ok && f(string(it.Key()[len(prefix):])); {
@@ -77,7 +77,7 @@ func eachKey(v kv.View, prefix string, f func(rest string) bool) error {
 	return it.Close()
 }
 
-// Users returns the accounts that may use one of some hosts, images or snapshots, sorted.
+// Users returns the accounts that may use one of the given hosts, images or snapshots, sorted.
 func Users(v kv.View, things ...string) (accounts []string, err error) {
 	for _, thing := range things {
 		err = errors.Join(err, eachKey(v, string(UseRow(thing, "")), func(account string) bool {
@@ -89,7 +89,7 @@ func Users(v kv.View, things ...string) (accounts []string, err error) {
 	return slices.Compact(accounts), err
 }
 
-// ForgetUsers adds to b the deletion of the rows that say who may use a thing that is gone.
+// ForgetUsers adds to b the deletion of the rows that list the possible users of a deleted resource.
 func ForgetUsers(b *kv.Batch, thing string) {
 	rows := PrefixRange(string(UseRow(thing, "")))
 	b.DeleteRange(rows.Lower, rows.Upper)
@@ -160,7 +160,7 @@ const indexBatch = 4096
 // unless that was done before. So it has work in a new store, and after a repair has lost the first of those rows.
 // Other nodes may commit meanwhile, because the corrections commute with their commits.
 //
-// It returns kv.ErrOlderVersion if the records have a form that an older program has not finished converting.
+// It returns kv.ErrOlderVersion if the records have a form that an older release has not finished converting.
 func (s *Store) IndexOnce(ctx context.Context) error {
 	if _, err := s.Latest(ctx).Get([]byte(indexedRow)); !errors.Is(err, kv.ErrNotFound) {
 		return err
@@ -182,7 +182,7 @@ func (s *Store) IndexOnce(ctx context.Context) error {
 	last.IfAbsent([]byte(indexedRow)) // only one node may correct the counters
 	last.Put([]byte(indexedRow), nil)
 	err := s.Commit(ctx, &last)
-	if errors.Is(err, kv.ErrConditionFailed) || errors.Is(err, kv.ErrNoSpace) { // the next start tries again
+	if errors.Is(err, kv.ErrConditionFailed) || errors.Is(err, kv.ErrNoSpace) { // the next start retries
 		return nil
 	}
 	return err

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// On a node with the store, the index also has these terms, so that controllers read only the rows that have work.
+// On a storage node, the index also has these terms, so that controllers read only the rows that have work.
 const (
 	dueRows     = "d/" // <prefix>; an id is a time followed by the rest of the key
 	activeTasks = "t/" // <prefix>; an id is the rest of the key, or <account>.<image> for UnusedImagePrefix
@@ -26,7 +26,7 @@ const FastLaunchTrait = "fast-launch"
 // ExportVisible is how long after its creation an export task is kept, if it has ended.
 const ExportVisible = 31 * 24 * time.Hour
 
-// indexers returns what the index has on this node. A node with a share runs none of the region's controllers.
+// indexers returns the indexers for this node. A compute-only node runs none of the region's controllers.
 func (s *Store) indexers() map[string]controlstore.Indexer {
 	if s.HasShare() {
 		return map[string]controlstore.Indexer{
@@ -170,8 +170,8 @@ func (img *Image) traits() []string {
 	return all
 }
 
-// ImagesWith returns the images of all accounts, also those in the Recycle Bin, that have one of some traits. A trait
-// is the SHA-256 of a file, the id of a snapshot, the id of the image that brought the kernel or the initrd, or
+// ImagesWith returns the images of all accounts, including those in the Recycle Bin, that have one of the given traits.
+// A trait is the SHA-256 of a file, the id of a snapshot, the id of the image that brought the kernel or the initrd, or
 // FastLaunchTrait. A node with a share finds only the images of that share, and needs a view from [Store.ShareView].
 //
 // An image that was deregistered after v is still found by its kernel and its initrd. An instance that v lacks may
@@ -206,7 +206,7 @@ func (s *Store) NextWithUnusedImages(v kv.View, from string) (account string, fo
 	return account, found, err
 }
 
-// UnusedImages returns the first n deregistered images of an account after an id, in the order of their ids.
+// UnusedImages returns the first n deregistered images of an account after an id, sorted by id.
 func (s *Store) UnusedImages(v kv.View, account, after string, n int) (page []*Image, err error) {
 	err = s.index.Each(v, []string{activeTasks + UnusedImagePrefix}, account+"."+after, func(key string) (bool, error) {
 		id, own := strings.CutPrefix(key, account+".")

@@ -1,10 +1,10 @@
 // Package balancing serves the load balancers that are placed on one host. It gives each a proxy and listeners in the
-// kernel, and reports the balancer's state, the health of its targets, its metrics and its access logs.
+// kernel, and reports the load balancer's state, the health of its targets, its metrics and its access logs.
 //
 // It guarantees that a restart interrupts no traffic, that listeners react to target health while the metadata store is
 // unreachable, and that nothing is committed unless a state has changed. It keeps only the records of its own load
-// balancers. It needs the host's network; without one, load balancers are simulated like the instances. It may not know
-// the APIs, or how load balancers are placed.
+// balancers. It needs the host's network; without one, load balancers are simulated like the instances. It must not
+// depend on the APIs, or how load balancers are placed.
 package balancing
 
 import (
@@ -36,13 +36,13 @@ import (
 )
 
 const (
-	// storeTimeout bounds a call of the store, so that a lost quorum does not hold up the listeners.
+	// storeTimeout bounds a call of the metadata store, so that a lost quorum does not hold up the listeners.
 	storeTimeout = 3 * time.Second
 	// pause is the shortest time between two reactions to changes of the network, or of a proxy's status.
 	pause = 100 * time.Millisecond
 )
 
-// Config holds what a Controller needs.
+// Config holds the dependencies and settings of a Controller.
 type Config struct {
 	Host, Region string
 	Store        kv.Store
@@ -50,7 +50,7 @@ type Config struct {
 	IAM          *iam.Service // opens private keys
 	Egress       egress.Guard // for identity providers
 	HostNetwork  *hostnet.Network
-	Driver       hostnet.Driver // of HostNetwork; nil if the host has no network
+	Driver       hostnet.Driver // driver of HostNetwork; nil if the host has no network
 	Deliver      flowlog.Deliver
 	Recorder     *metric.Recorder // may be nil
 	// Group moves a proxy into the control group of its account. It may be nil.
@@ -71,7 +71,7 @@ type Controller struct {
 	stopCollecting func() // valid while served is not empty
 }
 
-// served is a balancer on this host.
+// served is a load balancer on this host.
 type served struct {
 	id, account, vpc string
 	proxy            proxy.Client
@@ -80,7 +80,7 @@ type served struct {
 	records          atomic.Pointer[records]
 	rows             atomic.Pointer[map[string]bool] // the keys of the records; nil while they are read
 	inForce          atomic.Pointer[state]
-	reports          *rate.Limiter // shared by the balancers of the account
+	reports          *rate.Limiter // shared by the load balancers of the account
 	accessLog
 
 	// Only for reconcile.
@@ -117,8 +117,8 @@ func New(life context.Context, cfg Config) *Controller {
 	return c
 }
 
-// Adopt gives the host's network the listeners that the metadata store describes. Call it before the network is first
-// applied, which would otherwise end their connections.
+// Adopt configures the stored listeners in the host's network. Call it before the network is first applied, which would
+// otherwise drop their connections.
 func (c *Controller) Adopt(ctx context.Context) error {
 	for _, f := range c.cfg.Network.Hosts.FrontendsOn(c.cfg.Host) {
 		s := c.ensure(f)
@@ -143,7 +143,7 @@ func (c *Controller) Run(ctx context.Context) {
 	}
 }
 
-// Changed takes a commit of the control shard.
+// Changed handles a control shard commit.
 func (c *Controller) Changed(ev kv.Event) {
 	row := func(key []byte) {
 		if !bytes.HasPrefix(key, []byte("elb.")) {
@@ -164,7 +164,7 @@ func (c *Controller) Changed(ev kv.Event) {
 	}
 }
 
-// EnqueueAll has all balancers compared with their proxies. With missed, their records are read again.
+// EnqueueAll schedules a reconcile of every load balancer. If missed is set, their records are read again.
 func (c *Controller) EnqueueAll(missed bool) {
 	for _, s := range c.all() {
 		s.stale.CompareAndSwap(false, missed)
@@ -238,7 +238,7 @@ func (c *Controller) forget(s *served) {
 	}
 }
 
-// frontend returns nil unless an interface of the balancer is placed on this host.
+// frontend returns nil unless an interface of the load balancer is placed on this host.
 func (c *Controller) frontend(id string) *network.Frontend {
 	if f := c.cfg.Network.Hosts.Frontend(id); slices.Contains(f.Hosts(), c.cfg.Host) {
 		return f
@@ -289,7 +289,7 @@ func (c *Controller) reconcile(ctx context.Context, id string) (result controlle
 	return result, errors.Join(loadErr, err)
 }
 
-// serve puts a state in force, and replaces its results with those of the proxy.
+// serve applies a state, and replaces its health check results with the proxy's.
 func (c *Controller) serve(ctx context.Context, s *served, f *network.Frontend, want *state) (err error) {
 	if c.cfg.Driver == nil {
 		c.simulate(want)
@@ -338,7 +338,7 @@ func (c *Controller) setListeners(s *served, want *state) bool {
 	return true
 }
 
-// watchProxy enqueues a balancer whenever the status of its proxy changes, and when the proxy ends.
+// watchProxy enqueues a load balancer whenever the status of its proxy changes, and when the proxy ends.
 func (c *Controller) watchProxy(s *served) {
 	for s.proxy.Await(c.life) == nil {
 		c.balancers.AddNow(s.id)
@@ -349,7 +349,7 @@ func (c *Controller) watchProxy(s *served) {
 	c.balancers.Add(s.id)
 }
 
-// Leaving collects what the proxies hold whose balancers are about to be removed from the host's network.
+// Leaving collects pending data from the proxies whose load balancers are about to be removed from the host's network.
 func (c *Controller) Leaving(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -360,7 +360,7 @@ func (c *Controller) Leaving(ctx context.Context) {
 	}
 }
 
-// release forgets a balancer that has been deleted or has moved. The host's network ends its proxy.
+// release forgets a load balancer that has been deleted or has moved. The host's network ends its proxy.
 func (c *Controller) release(ctx context.Context, id string) error {
 	s := c.find(id)
 	if s == nil {

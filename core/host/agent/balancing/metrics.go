@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// collect records the metrics of all balancers for a minute. Driver.Balanced also ends idle connections.
+// collect records the metrics of all load balancers for a minute. Driver.Balanced also ends idle connections.
 func (c *Controller) collect(ctx context.Context, minute time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -36,7 +36,7 @@ func (c *Controller) collect(ctx context.Context, minute time.Time) {
 			continue
 		}
 		if now.Balancer.Type == balancer.Network && byVPC[s.vpc] == nil {
-			byVPC[s.vpc], _ = c.cfg.Driver.Balanced(s.vpc) // the counters go on until the next minute
+			byVPC[s.vpc], _ = c.cfg.Driver.Balanced(s.vpc) // the counters continue until the next minute
 		}
 		var kernel netfw.Balanced
 		if total, ok := byVPC[s.vpc][s.id]; ok {
@@ -63,7 +63,7 @@ func (s *state) count(g *proxy.Group) (healthy, unhealthy float64) {
 	return healthy, unhealthy
 }
 
-// source returns the source of the metrics of a group, or of the whole balancer if group is empty.
+// source returns the source of the metrics of a group, or of the whole load balancer if group is empty.
 func source(b *balancer.Balancer, group string) metric.Source {
 	s := metric.Source{Account: b.Account, Namespace: "AWS/ApplicationELB",
 		Dimensions: []metric.Dimension{{Name: "LoadBalancer", Value: b.Dimension()}}}
@@ -78,7 +78,7 @@ func source(b *balancer.Balancer, group string) metric.Source {
 	return s
 }
 
-// counterNames has the names of counters for the application type and the classic type. As at AWS, they are recorded
+// counterNames holds the names of counters for the application type and the classic type. As in AWS, they are recorded
 // unless they are zero.
 var counterNames = [...][2]string{
 	proxy.Requests:            {"", "RequestCount"},
@@ -99,7 +99,7 @@ var counterNames = [...][2]string{
 	proxy.RejectedConnections: {"RejectedConnectionCount", "SpilloverCount"},
 }
 
-// recordTraffic records what the proxy has counted since the last call, and what the kernel has.
+// recordTraffic records the proxy's and the kernel's traffic counters since the last call.
 func (c *Controller) recordTraffic(ctx context.Context, s *served, now *state, at time.Time, kernel netfw.Balanced) {
 	byGroup, err := s.proxy.Collect(ctx)
 	if err != nil || byGroup[""] == nil {

@@ -27,22 +27,22 @@ import (
 type records struct {
 	balancer *balancer.Balancer
 	groups   []*balancer.TargetGroup
-	observed map[string][]balancer.Observation // by group
+	observed map[string][]balancer.Observation // keyed by group
 	keys     map[string]proxy.KeyPair
 	keyErr   error // why keys or secrets is incomplete or out of date
 
-	trustStores    map[string]*balancer.TrustStore // by ID
-	authenticating map[string]*balancer.Rule       // by ID
-	secrets        map[string]iam.Secret           // by their sealed form
+	trustStores    map[string]*balancer.TrustStore // keyed by ID
+	authenticating map[string]*balancer.Rule       // keyed by ID
+	secrets        map[string]iam.Secret           // keyed by their sealed form
 }
 
-// mayUse reports whether a row of the balancer's account may be among its records.
+// mayUse reports whether a row of the load balancer's account may be among its records.
 func (s *served) mayUse(key []byte) bool {
 	rows := s.rows.Load()
 	return rows == nil || (*rows)[string(key)]
 }
 
-// load reads the records of a balancer if they have changed. After an error, the former records stay.
+// load reads the records of a load balancer if they have changed. After an error, the previous records stay.
 func (c *Controller) load(ctx context.Context, s *served) error {
 	if !s.stale.Swap(false) {
 		return nil
@@ -170,7 +170,7 @@ func (c *Controller) resolve(
 	return s, unusable
 }
 
-// places returns the targets of a group with their IDs. A load balancer comes with each of its addresses instead.
+// places returns the targets of a group with their IDs. A load balancer target is expanded to its addresses.
 func (c *Controller) places(g *balancer.TargetGroup) iter.Seq2[balancer.Target, string] {
 	return func(yield func(balancer.Target, string) bool) {
 		for _, t := range g.Targets {
@@ -189,7 +189,7 @@ func (c *Controller) places(g *balancer.TargetGroup) iter.Seq2[balancer.Target, 
 	}
 }
 
-// locate returns the address of a place. The zone is empty if the target is not in the group's VPC.
+// locate returns the address of a target. The zone is empty if the target is not in the group's VPC.
 func (c *Controller) locate(g *balancer.TargetGroup, id string) (a netip.Addr, zone string, nic *network.Interface) {
 	if g.ByIP || g.ToBalancer {
 		a, _ = netip.ParseAddr(id) // an invalid address is in no zone
@@ -203,8 +203,8 @@ func (c *Controller) locate(g *balancer.TargetGroup, id string) (a netip.Addr, z
 	return a, zone, nic
 }
 
-// simulate takes the place of health checks on a host without guests: a target is healthy if an instance has its
-// address. core/services/balancer reports the instances that do not run as unused.
+// simulate replaces health checks on a host without guests: a target is healthy if an instance has its address.
+// core/services/balancer reports the instances that do not run as unused.
 func (c *Controller) simulate(s *state) {
 	for _, g := range s.Groups {
 		for _, m := range g.Members {
@@ -237,7 +237,8 @@ func (s *state) listeners() (all []netfw.Listener) {
 		}
 		for _, n := range s.Nodes {
 			out, closes := s.listenerAt(l, n)
-			// A flow of UDP has no end of its own, and would stay with a former target for as long as the client sends.
+			// A flow of UDP has no end of its own, and would stay with a previous target for as long as the client
+			// sends.
 			out.Protocol = netfw.UDP
 			if l.Protocol != balancer.TCP {
 				all = append(all, out)
@@ -251,7 +252,8 @@ func (s *state) listeners() (all []netfw.Listener) {
 	return all
 }
 
-// listenerAt returns a listener without its protocol, and whether the connections to former targets are to end.
+// listenerAt returns a listener without its protocol, and whether the connections to deregistered targets should be
+// closed.
 func (s *state) listenerAt(l *balancer.Listener, n proxy.Node) (out netfw.Listener, closes bool) {
 	at := func(m proxy.Member) netip.AddrPort { return netip.AddrPortFrom(m.Addr, uint16(m.Port)) }
 	out = netfw.Listener{Interface: n.Interface, Port: l.Port, Keep: map[netip.AddrPort]bool{},

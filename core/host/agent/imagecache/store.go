@@ -26,7 +26,7 @@ type Objects interface {
 	Get(ctx context.Context, key string) (body io.ReadCloser, size int64, err error)
 }
 
-// StoreConfig holds what a Store needs.
+// StoreConfig holds the dependencies and settings of a Store.
 type StoreConfig struct {
 	Dir        hostfs.Dir
 	Disk       diskspace.Disk
@@ -155,7 +155,7 @@ func (s *Store) Backing(ctx context.Context, v *records.Volume) (*hypervisor.Bac
 		if err != nil {
 			return nil, err
 		}
-		info, err := image.Inspect(path) // the same look that let the image in; no guest writes to it
+		info, err := image.Inspect(path) // the same inspection as at import; no guest writes to this file
 		if image.Fault(err) != "" {
 			err = fmt.Errorf("%w: %w", ErrUnusable, err)
 		}

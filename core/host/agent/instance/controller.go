@@ -37,7 +37,8 @@ type Network interface {
 	ImportFlows(ctx context.Context, instance string, flows []byte) error
 }
 
-// Volumes is what instances need of the host's volumes. *volume.Controller implements it and documents the methods.
+// Volumes is the interface to the host's volumes that instances need. *volume.Controller implements it and documents
+// the methods.
 type Volumes interface {
 	Enqueue(id volume.ID, urgent bool)
 	Lock(ctx context.Context, volumes ...string) (release func(), err error)
@@ -58,7 +59,7 @@ type Fence interface {
 	EnsureFenced(ctx context.Context, i *records.Instance) error
 }
 
-// Config holds what a Controller needs.
+// Config holds the dependencies and settings of a Controller.
 type Config struct {
 	Host        string
 	Hosting     Hosting
@@ -72,7 +73,7 @@ type Config struct {
 	// MayGrow returns an error for volumes whose guests have to stay paused, because the disk is short of space.
 	MayGrow func(volumes ...string) error
 
-	// BootID identifies this boot of the host. Rebooted says that the instances were last started in another boot.
+	// BootID identifies this boot of the host. Rebooted indicates that the instances were last started in another boot.
 	BootID   string
 	Rebooted bool
 	// GoingDown reports whether the host is shutting down.
@@ -141,7 +142,7 @@ func (c *Controller) finishBoot(ctx context.Context, _ controller.Singleton) (co
 	return controller.Result{}, nil
 }
 
-// Enqueue has an instance checked. An urgent call ends a backoff.
+// Enqueue schedules a reconcile of an instance. An urgent call cancels the backoff.
 func (c *Controller) Enqueue(id ID, urgent bool) { c.queue.Enqueue(id, urgent) }
 
 // list returns the instances that are bound to this host, and the states of the host's VMs by name.
@@ -161,7 +162,7 @@ func (c *Controller) list(ctx context.Context) ([]*records.Instance, map[string]
 	return bound, states, nil
 }
 
-// Adopt puts the network in force for the instances that run or are to run. The VMs themselves are checked later, one
+// Adopt puts the network in effect for the instances that run or are to run. The VMs themselves are checked later, one
 // by one.
 func (c *Controller) Adopt(ctx context.Context) error {
 	bound, states, err := c.list(ctx)
@@ -184,8 +185,8 @@ func (c *Controller) Adopt(ctx context.Context) error {
 	return nil
 }
 
-// Sweep has the directories removed that belong to no instance, and removes the saved consoles of instances that are no
-// longer visible. It also saves the UEFI variables of running guests, in case the host is lost.
+// Sweep schedules the removal of directories that belong to no instance, and removes the saved consoles of instances
+// that are no longer visible. It also saves the UEFI variables of running guests, in case the host is lost.
 func (c *Controller) Sweep(ctx context.Context) error {
 	// The files are listed before the records, so that the file of a new instance is not taken for an unused one.
 	directories, consoles, err := c.cfg.Directories.list()
@@ -196,7 +197,7 @@ func (c *Controller) Sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// after Bound, so that a terminating instance is in one of the two
+	// read after Bound, so that a terminating instance is in one of the two
 	visible, err := c.cfg.Hosting.VisibleTerminated(ctx, c.cfg.Host)
 	if err != nil {
 		return err

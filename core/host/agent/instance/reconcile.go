@@ -21,9 +21,9 @@ import (
 
 // Reconciling an instance
 //
-// Starting or ending an instance changes four things that share no transaction: the store, the hypervisor, the kernel's
-// network, and files. The agent may be killed between any two changes while the guests keep running. Meanwhile the
-// owner may ask for something else, and a guest may shut down or crash by itself.
+// Starting or ending an instance changes four things that share no transaction: the metadata store, the hypervisor, the
+// kernel's network, and files. The agent may be killed between any two changes while the guests keep running. Meanwhile
+// the owner may ask for something else, and a guest may shut down or crash by itself.
 //
 // Invariants:
 //
@@ -46,10 +46,10 @@ import (
 // directory; report it as terminated. A call that waits for a guest gives up its worker slot, and is interrupted if the
 // owner asks for something that makes the wait pointless (waitFor).
 //
-// It would be simpler to carry out each request as a command: on StopInstances, stop the VM and report it. But a
-// command that a crash interrupts is lost or half done, and no command arrives when a guest powers off or the host
-// reboots. Each of those cases would need recovery code of its own, which would have to compare the record with the VM,
-// as reconcile does.
+// It would be simpler to execute each request as a command: on StopInstances, stop the VM and report it. But a command
+// that a crash interrupts is lost or half done, and no command arrives when a guest powers off or the host reboots.
+// Each of those cases would need recovery code of its own, which would have to compare the record with the VM, as
+// reconcile does.
 
 // reconcileAndReport calls reconcile. If that fails for a pending instance, the owner sees the cause as the
 // StateReason.
@@ -80,7 +80,7 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 			return err
 		}
 	}
-	// The VM of a pending instance may be what a failed migration has left.
+	// The VM of a pending instance may be left over from a failed migration.
 	if i != nil && i.Host == c.cfg.Host && i.State != records.Pending && i.Desired != records.Terminated &&
 		m != nil && !on(m) {
 		if err := c.saveVariables(ctx, i, true); err != nil {
@@ -113,7 +113,8 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 }
 
 // read returns an instance, its VM, and the context for the work on them. The two most frequent cases, the first start
-// and a guest that runs as desired, remove nothing, and may do with stale records. The fence always asks the store.
+// and a guest that runs as desired, remove nothing, and may do with stale records. The fence always asks the metadata
+// store.
 func (c *Controller) read(ctx context.Context, id string) (context.Context, *records.Instance, *hypervisor.VM, error) {
 	for stale := true; ; stale = false {
 		ctx := kv.AllowStale(ctx, stale)
@@ -171,7 +172,7 @@ func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *h
 	return errors.Join(c.cfg.Fence.EnsureFenced(ctx, i), c.changeDevices(ctx, i, true), c.replug(ctx, i))
 }
 
-// replug gives a running guest new interfaces for those whose taps are lost.
+// replug replaces a running guest's network interfaces whose tap devices were lost.
 func (c *Controller) replug(ctx context.Context, i *records.Instance) error {
 	if !c.cfg.Network.NeedsReplug(i.ID) {
 		return nil
@@ -181,9 +182,9 @@ func (c *Controller) replug(ctx context.Context, i *records.Instance) error {
 	return err
 }
 
-// reportStopped reports that a VM that should run does not, or starts it again after a reboot of the host. What is
-// left of the VM is removed by a later call of reconcile, once the store says that the instance is to be stopped or
-// terminated.
+// reportStopped reports that a VM that should run does not, or starts it again after a reboot of the host. What is left
+// of the VM is removed by a later call of reconcile, once the metadata store indicates that the instance is to be
+// stopped or terminated.
 func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	if c.cfg.GoingDown(ctx) { // the host's shutdown may have ended the VM, so the instance is to run after the boot
 		return nil
@@ -223,7 +224,7 @@ func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *
 		if restart {
 			return c.startAfterBoot(ctx, i, m)
 		}
-		if m != nil { // it ended while the agent did not watch, so nothing shows that it was destroyed on purpose
+		if m != nil { // it exited while the agent was not watching, so nothing shows that it was destroyed on purpose
 			s.Kind, s.Text = records.ObservedCrashed, "The host lost the virtual machine"
 		}
 	}

@@ -1,9 +1,9 @@
-// Package inventory keeps what the periodic work of a host needs to know of the host's instances and volumes, so that
-// this work reads and decodes no records.
+// Package inventory caches a summary of a host's instances and volumes for its periodic work, so that this work reads
+// and decodes no records.
 //
 // It guarantees that a [Snapshot] includes all commits that were applied before, and that a row is decoded at most once
-// for each change. It needs the commits of the control shard, and a listing whenever some may have been missed. It
-// knows nothing of VMs or files.
+// for each change. It needs the commits of the control shard, and a listing whenever some may have been missed. It is
+// independent of VMs and files.
 package inventory
 
 import (
@@ -25,7 +25,7 @@ type Instance struct {
 	Boot, Rebooted uint32
 	Running        bool
 	Settled        bool // see IsSettled
-	// Fenceable says that the instance runs without a fence, and needs one if all of its volumes have mirrors.
+	// Fenceable indicates that the instance runs without a fence, and needs one if all of its volumes have mirrors.
 	Fenceable  bool
 	Monitoring bool
 	// The results of the status checks as the API shows them while the host is up.
@@ -35,7 +35,7 @@ type Instance struct {
 	Account, Fleet string
 	Volumes        []string // ids
 	Launched       int64
-	VCPUs          int // that the guest has
+	VCPUs          int // vCPUs that the guest has
 }
 
 // IsSettled reports whether an instance runs, and nothing is to be done for it while its VM runs.
@@ -69,7 +69,7 @@ type volume struct {
 
 // Snapshot is the state of a host's records. It is shared and must not be changed.
 type Snapshot struct {
-	Instances []*Instance // that are assigned to the host, sorted by id
+	Instances []*Instance // instances that are assigned to the host, sorted by id
 
 	// The following are ids.
 	FailedVolumes []string
@@ -79,13 +79,13 @@ type Snapshot struct {
 	Unfenced []string
 }
 
-// Inventory follows the records of one host. It is safe for concurrent use.
+// Inventory watches the records of one host. It is safe for concurrent use.
 type Inventory struct {
 	host string
 
 	mu        sync.Mutex
 	instances []*Instance       // sorted by id
-	volumes   map[string]volume // by id
+	volumes   map[string]volume // keyed by id
 	changed   map[string][]byte // values by key that are not decoded yet; nil for a row that has gone
 	snapshot  *Snapshot         // nil after a change
 }
@@ -106,7 +106,7 @@ func (v *Inventory) Reset(instances []*records.Instance, volumes map[string]*rec
 	}
 }
 
-// Apply notes a commit, and reports whether it may concern the host. The rows are held until the next Snapshot.
+// Apply records a commit, and reports whether it may concern the host. The rows are held until the next Snapshot.
 func (v *Inventory) Apply(ev kv.Event) (changed bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

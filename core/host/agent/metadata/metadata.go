@@ -1,8 +1,8 @@
-// Package metadata collects what the instance metadata service tells a guest about its instance.
+// Package metadata collects the data that the instance metadata service (IMDS) serves to a guest about its instance.
 //
 // It guarantees that a request is served only for the instance that the network interface is attached to, and only
-// while that instance is on this host. It needs the records of compute, network and IAM. It may not know HTTP, or the
-// paths and tokens of the service, which are in netfw/imds.
+// while that instance is on this host. It needs the records of compute, network and IAM. It must not depend on HTTP, or
+// the paths and tokens of the service, which are in netfw/imds.
 package metadata
 
 import (
@@ -27,20 +27,20 @@ type Instances interface {
 	InstanceOn(ctx context.Context, host, id string) (*records.Instance, error)
 }
 
-// Config holds what a Source needs.
+// Config holds the dependencies and settings of a Source.
 type Config struct {
 	Host, Region string
 	Store        kv.Store
 	Instances    Instances
 	Network      *network.Service
 	IAM          *iam.Service  // for roles and user data
-	RoleRotation time.Duration // after which an instance gets new credentials
+	RoleRotation time.Duration // interval after which an instance gets new credentials
 	Delegate     Delegate      // needed and used only if the sealer of IAM is keyless
 
 	Keys *TemporaryKeys // may be nil
 }
 
-// Source provides the metadata of the instances of one host. It is safe for concurrent use.
+// Source provides the metadata of one host's instances. It is safe for concurrent use.
 type Source struct {
 	cfg         Config
 	credentials roleCredentials

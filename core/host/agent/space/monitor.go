@@ -16,14 +16,14 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Records reads the records of volumes, and takes the reports of their host. *hosting.Service implements it.
+// Records reads the records of volumes, and accepts the reports of their host. *hosting.Service implements it.
 type Records interface {
 	ReportDisk(ctx context.Context, host string, disk records.HostDisk) error
 	Volume(ctx context.Context, account, id string) (*records.Volume, error)
 	VolumesOn(ctx context.Context, host string) (map[string]*records.Volume, error)
 }
 
-// Config holds what a Monitor needs.
+// Config holds the dependencies and settings of a Monitor.
 type Config struct {
 	Host    string
 	Disk    diskspace.Disk // its Dir holds the files of volumes and mirrors
@@ -43,7 +43,7 @@ type Monitor struct {
 	reports *controller.Controller[controller.Singleton]
 
 	// Only the goroutine of watch uses these. They are empty while the disk has enough space.
-	volumes    map[string]*records.Volume // by id; nil for a file that belongs to no volume
+	volumes    map[string]*records.Volume // keyed by id; nil for a file that belongs to no volume
 	sizes      map[string]int64           // allocated bytes by volume
 	byAccount  map[string]int64
 	listedAt   time.Time
@@ -62,7 +62,7 @@ const (
 	listEvery   = 2 * time.Second
 	// hysteresis is how many bytes above its level the disk must have before a volume is released.
 	hysteresis = 32 << 20
-	// callTimeout limits a call of the store or the hypervisor, because other volumes grow meanwhile.
+	// callTimeout limits a call of the metadata store or the hypervisor, because other volumes grow meanwhile.
 	callTimeout = time.Second
 )
 
@@ -131,12 +131,13 @@ func (m *Monitor) watch(ctx context.Context) {
 			lastProblem = err.Error()
 			m.cfg.Logger.Warn("cannot prevent volumes from filling the disk", "err", err)
 		}
-		// A host with many files spends at most half of a processor on listing them.
+		// A host with many files spends at most half a CPU core on listing them.
 		pause = max(s.NextLook(diskspace.Shared), minInterval, min(time.Since(began), callTimeout))
 	}
 }
 
-// look holds the volumes that have grown although they may not, and releases those that may grow again.
+// look checks disk usage. It puts volumes on hold that grew while space was short, and releases those that may grow
+// again.
 func (m *Monitor) look(ctx context.Context, s diskspace.Space) (err error) {
 	if s.Above(diskspace.Shared) >= hysteresis {
 		m.volumes, m.sizes, m.byAccount, m.listedAt = nil, nil, nil, time.Time{}

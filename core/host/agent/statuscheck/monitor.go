@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// bootProbeInterval is the time between two probes of a guest that has not replied yet, and probeInterval that of
-	// other guests.
+	// bootProbeInterval is the time between two probes of a guest that has not replied yet, and probeInterval is the
+	// interval for other guests.
 	bootProbeInterval, probeInterval = time.Second, 5 * time.Second
 	// listTimeout bounds the wait for the hypervisor, whose calls hang while an emulator is stopped.
 	listTimeout = 5 * time.Second
@@ -33,7 +33,7 @@ type VMs interface {
 // instances that could not be asked, and is valid even with an error.
 type Probe func(ctx context.Context, instances []string) (replied map[string]bool, err error)
 
-// Config holds what a Monitor needs.
+// Config holds the dependencies and settings of a Monitor.
 type Config struct {
 	Host      string
 	Inventory func() (*inventory.Snapshot, error)
@@ -54,7 +54,7 @@ type Monitor struct {
 
 	records     *inventory.Snapshot
 	instances   []instanceChecks // the running instances of records, sorted by id
-	next        time.Time        // of the next round for all instances; earlier rounds are for those that boot
+	next        time.Time        // time of the next round for all instances; earlier rounds are for those that boot
 	lastProblem string           // the last error of the probe or the hypervisor, which is logged only once
 }
 
@@ -70,8 +70,8 @@ func New(cfg Config) *Monitor {
 	return m
 }
 
-// RecordsChanged tells the Monitor that the inventory may have changed. It may be called at any time. The changes of a
-// second share a round.
+// RecordsChanged tells the Monitor that the inventory may have changed. It may be called at any time. Changes within
+// one second are handled in one round.
 func (m *Monitor) RecordsChanged() {
 	if !m.announced.Swap(true) {
 		time.AfterFunc(bootProbeInterval, func() {
@@ -118,7 +118,7 @@ func (m *Monitor) reconcile(ctx context.Context, _ controller.Singleton) (_ cont
 	return controller.Result{AgainAfter: max(wait-time.Since(now), 1)}, err
 }
 
-// load brings the list of running instances up to date.
+// load updates the list of running instances.
 func (m *Monitor) load() error {
 	now, err := m.cfg.Inventory()
 	if err != nil || now == m.records {

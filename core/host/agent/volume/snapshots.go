@@ -11,7 +11,7 @@ import (
 )
 
 // freeze fixes the point in time of a volume's unfrozen snapshot, together with the other snapshots of its group. off
-// says that the guest was shut down for the snapshot.
+// indicates that the guest was shut down for the snapshot.
 func (c *Controller) freeze(ctx context.Context, v *records.Volume, off bool) error {
 	f := v.Unfrozen()
 	if f == nil || f.WhenOff && !off && v.Instance != "" {
@@ -27,7 +27,7 @@ func (c *Controller) freeze(ctx context.Context, v *records.Volume, off bool) er
 		return err
 	}
 	layers := map[string]uint32{}
-	disks := map[string][]hypervisor.Disk{} // by instance
+	disks := map[string][]hypervisor.Disk{} // keyed by instance
 	for _, m := range members {
 		f := m.Unfrozen()
 		d, err := c.cfg.Files.prepareFreeze(ctx, m)
@@ -104,7 +104,7 @@ func (c *Controller) mergeAndStore(ctx context.Context, v *records.Volume) error
 	s, err := c.merge(ctx, v)
 	problem := records.Problem(err)
 	switch {
-	case errors.Is(err, context.Canceled): // the merge has yielded, which is no failure
+	case errors.Is(err, context.Canceled): // the merge has yielded, which is not a failure
 		controller.Sleep(ctx, yieldPause)
 		c.snapshots.Add(ID(v.ID))
 		return nil

@@ -22,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
-// StoreConfig holds what a Store needs.
+// StoreConfig holds the dependencies and settings of a Store.
 type StoreConfig struct {
 	Host       string
 	Dir        hostfs.Dir
@@ -53,16 +53,16 @@ type Store struct {
 	socket   string // at which snapshots and mirrored layers are exported; empty if they are not
 
 	// A volume's lock in roles is held while its mirror is received or removed, and while its set is made. So a host
-	// that takes over a volume has ended the connection from the former host.
+	// that takes over a volume has ended the connection from the previous host.
 	roles     keylock.Locks
 	transfers *controller.Turns // limits how many volumes are compared with another host at a time
 
 	mu       sync.Mutex
-	sets     map[string]*volumemirror.Set // of the mirrored volumes of this host
+	sets     map[string]*volumemirror.Set // sets of the mirrored volumes of this host
 	arriving map[string]*records.Volume   // the volumes of VMs that are being started by a live migration
 }
 
-// OpenStore creates the directory of volumes, and removes the incomplete files that a crash has left. The Store works
+// OpenStore creates the directory of volumes, and removes the incomplete files that a crash has left. The [Store] works
 // until the context life is canceled.
 func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 	dir := cfg.Dir.Volumes()
@@ -82,7 +82,7 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 	}, nil
 }
 
-// Close waits for the exports to end, and closes the connections to mirrors. The Store's life must be done.
+// Close waits for the exports to end, and closes the connections to mirrors. The [Store]'s life must be done.
 func (st *Store) Close() {
 	st.work.Wait()
 	for id := range st.allSets() {
@@ -209,7 +209,7 @@ func (st *Store) removeUnless(ctx context.Context, id string, needed func() (boo
 	return st.cfg.Hypervisor.ForgetKey(ctx, vm.DiskSerial(id))
 }
 
-// ForgetKeys makes the hypervisor forget the keys of volumes that no VM has open.
+// ForgetKeys removes from the hypervisor the keys of volumes that no VM has open.
 func (st *Store) ForgetKeys(ctx context.Context, account string, volumes ...string) error {
 	for _, id := range volumes {
 		v, err := st.cfg.Compute.Hosting.Volume(ctx, account, id)

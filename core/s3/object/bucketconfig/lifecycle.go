@@ -68,7 +68,7 @@ type NoncurrentTransition struct {
 	Class string
 }
 
-// Expiry says when a version expires or an upload is aborted, and by which rule.
+// Expiry describes when a version expires or an upload is aborted, and by which rule.
 type Expiry struct {
 	Date time.Time
 	Rule string
@@ -180,7 +180,7 @@ func (c *Lifecycle) Aborts(d Day, key string, initiated time.Time) *Expiry {
 	return first
 }
 
-// Action is what the rules require for a version. The zero value means no change.
+// Action is the lifecycle action that the rules require for a version. The zero value means no change.
 type Action struct {
 	Expire bool
 	Move   bool

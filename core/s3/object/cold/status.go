@@ -15,7 +15,7 @@ type Status struct {
 	Stores    []StoreStatus `json:"stores"`
 	Busy      bool          `json:"busy"`      // versions wait for a move or for their lock
 	Suspended bool          `json:"suspended"` // see Suspend
-	Backups   []string      `json:"backups"`   // the places for whose backups deleted bodies are kept
+	Backups   []string      `json:"backups"`   // the places for whose backups deleted tiered copies are kept
 }
 
 // StoreStatus describes a remote tier. The counts include data that is being uploaded or is pending deletion.
@@ -55,7 +55,7 @@ func (s *Service) Status(ctx context.Context) (Status, error) {
 	return status, nil
 }
 
-// sum adds up a counter of all shards.
+// sum adds up a counter across all shards.
 func (s *Service) sum(ctx context.Context, counter []byte) (total int64, _ error) {
 	shards, err := kv.Occupied(ctx, s.cfg.Store, kv.IndexShards(s.cfg.Store), span(counter))
 	for _, shard := range shards {

@@ -52,8 +52,8 @@ func New(store kv.Store, shards *rows.ShardMap, leases *bloblease.Table, grace t
 }
 
 // Due returns at most max collector entries that are due at now and that no request is reading, from the shards that
-// are assigned to this node. The entries of a shard are returned oldest first. now must derive from time.Now: only
-// its distance from the present counts.
+// are assigned to this node. The entries of a shard are returned oldest first. now must derive from time.Now: only its
+// distance from the current counts.
 func (c *Collector) Due(ctx context.Context, now time.Time, max int) ([]repair.Entry, error) {
 	clock := kv.TimeOf(c.store)
 	if time.Since(clock.Corrected) < c.grace { // the step may have ended grace periods and leases early
@@ -210,7 +210,8 @@ func (c *Collector) Done(ctx context.Context, entries []repair.Entry) error {
 	return nil
 }
 
-// commitDone also succeeds if another collector has removed one of the entries: the others are offered again.
+// commitDone commits the removal of finished entries. It succeeds even if another collector has removed one of the
+// entries: the others are offered again.
 func (c *Collector) commitDone(ctx context.Context, shard kv.Shard, b *kv.Batch) error {
 	if _, err := c.store.Commit(ctx, shard, b); !errors.Is(err, kv.ErrConditionFailed) {
 		return err

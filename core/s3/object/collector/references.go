@@ -43,8 +43,8 @@ type references struct {
 	fn    func(Reference) error
 	names map[rows.BucketID]string
 
-	// lost is called for a record that lacks the row with its body or with the list of its blobs. If lost is nil,
-	// inline bodies are not looked up, and a missing list is an error.
+	// lost is called for a record that lacks the row with its data or with the list of its blobs. If lost is nil,
+	// inline objects are not looked up, and a missing list is an error.
 	lost func(Reference) error
 }
 
@@ -65,7 +65,7 @@ func (w *references) families() []familyWalk {
 	}
 }
 
-// ofKey walks the rows of one key.
+// ofKey scans the rows of one key.
 func (w *references) ofKey(bucket rows.BucketID, key string) error {
 	current := rows.ObjectKey(bucket, key)
 	return errors.Join(

@@ -3,8 +3,8 @@
 // It guarantees that a message has Amazon's format, that it goes to the target that the bucket has when the message is
 // sent, and that it is discarded only if it is a day old and its target keeps failing.
 //
-// It needs the notification configurations of buckets and a [Publisher]. It may not know how objects are stored, or by
-// which protocol a target is reached.
+// It needs the notification configurations of buckets and a [Publisher]. It must not depend on how objects are stored,
+// or by which protocol a target is reached.
 package notify
 
 import (
@@ -26,7 +26,7 @@ import (
 
 const (
 	maxAge         = 24 * time.Hour   // at which a notification is discarded
-	publishTimeout = 30 * time.Second // of one attempt
+	publishTimeout = 30 * time.Second // publish timeout of one attempt
 	// minFailures is how many attempts in a row must have failed before anything expires. With the outbox's backoff,
 	// they take about ten minutes.
 	minFailures = 10
@@ -40,20 +40,20 @@ type Publisher interface {
 	Publish(ctx context.Context, from Source, arn string, message []byte) error
 }
 
-// Source is the resource that a message is about. The policy of a queue or a topic may ask for it.
+// Source is the resource that a message is about. The policy of a queue or a topic may have a condition on it.
 type Source struct {
 	Account, ARN string
-	Subject      string // of the message, for a topic
+	Subject      string // subject of the message, for a topic
 }
 
 func (b *Bucket) source() Source {
 	return Source{b.Account, "arn:aws:s3:::" + b.Name, "Amazon S3 Notification"}
 }
 
-// Bucket is what messages need to know about a bucket.
+// Bucket holds the bucket information that notifications need.
 type Bucket struct {
 	Name, Region         string
-	Account, CanonicalID string // of the owner
+	Account, CanonicalID string // account and canonical ID of the owner
 	Targets              []bucketconfig.NotificationTarget
 }
 

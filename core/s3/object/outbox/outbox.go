@@ -5,7 +5,7 @@
 // their queue; replicas in the order of each key, with keys in parallel. A receiver that does not respond delays no
 // other queue.
 //
-// It needs the index shards, and a [Handler] for each kind of queue. It may not know what an entry means.
+// It needs the index shards, and a [Handler] for each kind of queue. It must not depend on what an entry means.
 package outbox
 
 import (
@@ -50,7 +50,7 @@ type Outbox struct {
 // New returns the outbox of a store.
 func New(store kv.Store) *Outbox { return &Outbox{store: store, wake: make(chan struct{}, 1)} }
 
-// Queue names the queue of one receiver of one bucket.
+// Queue identifies the queue for one bucket and one receiver.
 type Queue struct {
 	Bucket   rows.BucketID
 	Kind     Kind
@@ -118,7 +118,7 @@ func (o *Outbox) recount(ctx context.Context) error {
 	return err
 }
 
-// findBacklogs notes the queues whose further notifications are to be discarded.
+// findBacklogs records the queues whose further notifications are to be discarded.
 func (o *Outbox) findBacklogs(ctx context.Context) error {
 	if o.waiting.Load() < maxEntries {
 		o.backlogs.Store(nil)

@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// Step says what the destination does with an Offer. Each step can be repeated.
+// Step is the operation that the destination performs for an Offer. Each step can be repeated.
 type Step string
 
 // The steps.
@@ -31,7 +31,7 @@ type Offer struct {
 	Key    string
 	Record Record
 	Parts  []Part `json:",omitempty"`
-	KMSKey string `json:",omitempty"` // for a version that is encrypted with a key of the key service
+	KMSKey string `json:",omitempty"` // for a version that is encrypted with a key of KMS
 
 	FromReplica bool `json:",omitempty"` // the source's version is a replica itself
 	WithTags    bool `json:",omitempty"`
@@ -56,7 +56,7 @@ type Annotation struct {
 	Sums []checksum.Value
 }
 
-// State is what a destination has of a version.
+// State is the state of a version at a destination.
 type State string
 
 // The states.
@@ -64,7 +64,7 @@ const (
 	Equal     State = "equal"     // the source has nothing to add
 	Missing   State = "missing"   // the destination lacks the version
 	Different State = "different" // the destination lacks a change of the tags, the ACL or the lock, or annotations
-	Refused   State = "refused"   // the destination takes no such replica, or the role lacks a permission
+	Refused   State = "refused"   // the destination rejects this kind of replica, or the role lacks a permission
 	Excluded  State = "excluded"  // a rule selects the version, but not its method of encryption
 	Unknown   State = "unknown"   // the ID that the version has at a target was not recorded
 	Conflict  State = "conflict"  // the object is current on one side, and behind a delete marker on the other
@@ -73,16 +73,17 @@ const (
 // Receipt is the response to an Offer.
 type Receipt struct {
 	State       State // after the step: Equal, Missing or Different
-	Annotations int   // of the replica
-	// Conflict says that the offered delete marker would hide an object, or that a marker hides the offered object.
+	Annotations int   // number of annotations of the replica
+	// Conflict indicates that the offered delete marker would hide an object, or that a marker hides the offered
+	// object.
 	Conflict bool `json:",omitempty"`
 }
 
-// Record is what a replica has in common with its original. It travels in the stored form, because headers need not be
-// UTF-8.
+// Record is the metadata that a replica shares with its original. It is sent in the stored form, because headers need
+// not be UTF-8.
 type Record struct{ rows.Version }
 
-// RecordOf leaves out everything that is valid only in the store of v: where the body is, its key and its owner.
+// RecordOf omits everything that is valid only in v's own region: where the object data is, its key and its owner.
 func RecordOf(v *rows.Version) Record {
 	d := &v.Detail
 	r := Record{rows.Version{
@@ -105,7 +106,7 @@ func (r Record) MarshalText() ([]byte, error) {
 	return base64.StdEncoding.AppendEncode(nil, r.Encode()), nil
 }
 
-// UnmarshalText implements encoding.TextUnmarshaler. It drops what RecordOf leaves out.
+// UnmarshalText implements encoding.TextUnmarshaler. It drops what RecordOf omits.
 func (r *Record) UnmarshalText(text []byte) error {
 	data, err := base64.StdEncoding.AppendDecode(nil, text)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 // ErrRefused means that a destination refuses a replica, and that trying again will not help.
 var ErrRefused = errors.New("replication: the destination refuses replicas")
 
-// Replicator writes to buckets of other stores. It knows them by names that the operator has configured.
+// Replicator writes to buckets on external S3 servers, which are identified by operator-configured target names.
 type Replicator interface {
 	// Knows reports whether a destination exists and the account may use it.
 	Knows(ctx context.Context, to RemoteBucket) (bool, error)
@@ -50,18 +50,18 @@ type Replica struct {
 	StorageClass string
 	Encryption   Encryption
 	Lock         Lock
-	MD5          []byte // of a body without parts
+	MD5          []byte // set unless the object is multipart
 	Parts        []Part // nil if the original was put at once
 }
 
 // Encryption is the encryption that a replica needs. With the zero value, the destination decides.
 type Encryption struct {
-	KMS       bool   // the original is encrypted with a key of the key service
+	KMS       bool   // the original is encrypted with a key of KMS
 	DualLayer bool   // and in two layers (DSSE-KMS)
-	KeyID     string // of the key for the replica
+	KeyID     string // key ID of the key for the replica
 }
 
-// RemoteVersion names a version in another store.
+// RemoteVersion identifies a version in another store.
 type RemoteVersion struct {
 	RemoteBucket
 	Key string
@@ -79,7 +79,7 @@ type RemoteState struct {
 
 // Lock is the protection of a version. The zero value is none.
 type Lock struct {
-	Until      time.Time // of a retention that is in force
+	Until      time.Time // end of a retention that is in effect
 	Compliance bool
 	Hold       bool
 	Lifted     bool // the legal hold was set to OFF

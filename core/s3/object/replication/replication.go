@@ -7,8 +7,8 @@
 // goes to a bucket that has changed its owner since the rule was put, and that every entry of the outbox ends with a
 // recorded result, unless its version is gone.
 //
-// It needs [Objects], IAM and, for remote destinations, a [Replicator] and a [Peer]. It must not know how objects are
-// stored or encrypted, or by which protocol a destination is reached.
+// It needs [Objects], IAM and, for remote destinations, a [Replicator] and a [Peer]. It must not depend on how objects
+// are stored or encrypted, or by which protocol a destination is reached.
 package replication
 
 import (
@@ -22,8 +22,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// Objects is the part of the object store that the worker needs. Its methods check no permissions on buckets
-// and objects. The principals that they take are for the keys of the key service.
+// Objects is the part of the object store that the worker needs. Its methods check no permissions on buckets and
+// objects. The principals that they take are for the keys of KMS.
 type Objects interface {
 	// Bucket returns a bucket, or an error of kind errs.NotFound.
 	Bucket(ctx context.Context, name string) (*Bucket, error)
@@ -36,7 +36,7 @@ type Objects interface {
 	// key begin with the current one, even if the position is within the key.
 	Versions(ctx context.Context, b *Bucket, from Position, limit int) ([][]*Version, *Position, error)
 
-	// Accept carries out an offer in a bucket of this store.
+	// Accept applies an Offer (a request to store or update a replica) to a local bucket.
 	Accept(ctx context.Context, a *Acceptance, body io.Reader) (*Receipt, error)
 
 	// Open describes v for another store, without tags, lock and key ID. The caller must close the body.
@@ -51,7 +51,7 @@ type Objects interface {
 	RecordResult(ctx context.Context, b *Bucket, e *outbox.Entry, r Result) error
 	// Enqueue adds entries for v to the queue of a destination.
 	Enqueue(ctx context.Context, b *Bucket, v *Version, destination string, what Resend) error
-	// ForgetRefusals ends the failures of v at the destinations for which no rule selects v any more.
+	// ForgetRefusals clears v's replication failures at the destinations for which no rule selects v any more.
 	ForgetRefusals(ctx context.Context, b *Bucket, v *Version) error
 	// Survey reads the queues of a scope.
 	Survey(ctx context.Context, scope Scope, visitor outbox.Visitor) error
@@ -69,7 +69,7 @@ type Result struct {
 	TargetVersion string // ID of the replica at a target
 }
 
-// Resend says what is sent again besides the tags, the ACL and the lock.
+// Resend describes what is sent again besides the tags, the ACL and the lock.
 type Resend struct {
 	Body, Annotations bool
 	TargetVersion     string // ID of the replica that a comparison has found at a target
@@ -84,7 +84,7 @@ type Authority interface {
 	AssumeServiceRole(ctx context.Context, a iam.ServiceRole) (iam.Credential, error)
 }
 
-// Bucket is what the worker needs to know about a bucket of this store.
+// Bucket holds the worker's view of a local bucket.
 type Bucket struct {
 	Name      string
 	ID        rows.BucketID
@@ -114,7 +114,7 @@ type Version struct {
 	AnnotationFailed bool // set only by Objects.Versions
 }
 
-// failedAt reports whether a destination has refused the version. Older programs did not record which one.
+// failedAt reports whether a destination has refused the version. Older releases did not record which one.
 func (v *Version) failedAt(destination string) bool {
 	refused := v.Stored.Detail.RefusedBy
 	return slices.Contains(refused, destination) || v.Failed && len(refused) == 0
@@ -126,7 +126,7 @@ type Access struct {
 	Offer                *Offer // what is to be written, or nil
 }
 
-// Acceptance is an authorized offer to a bucket of this store.
+// Acceptance is an Offer that has been authorized for a local bucket.
 type Acceptance struct {
 	*Offer
 	To       *Bucket

@@ -72,11 +72,11 @@ type BackRef struct {
 	Bucket     BucketID
 	WriteID    VersionID // ID of the write; for a version, its version ID
 	Upload     VersionID // zero unless the blob belongs to a part
-	Number     int       // of the part
+	Number     int       // number of the part
 	Key        string
 }
 
-// annotationSchema is the schema byte of back references of annotations. A program that does not know it returns an
+// annotationSchema is the schema byte of back references of annotations. A release that does not know it returns an
 // error, and so keeps the blob.
 const annotationSchema = 2
 

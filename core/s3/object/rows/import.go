@@ -2,7 +2,7 @@ package rows
 
 import "encoding/binary"
 
-// Import is what a version keeps from the source of a migration.
+// Import is the metadata that a version retains from the source of a migration.
 type Import struct {
 	ID   string // the version ID that clients see; "" for the null version
 	ETag string // "" if the ETag follows from the record
@@ -12,9 +12,9 @@ type Import struct {
 // Stamp lets the next run of a migration tell whether a version has changed. The migration computes the hashes.
 type Stamp struct {
 	Source   uint64 `json:"source,omitzero"`   // hash of the source's identity; 0 for a version of a client
-	Content  uint64 `json:"content,omitzero"`  // hash of what identifies the body
+	Content  uint64 `json:"content,omitzero"`  // hash of what identifies the object data
 	Metadata uint64 `json:"metadata,omitzero"` // hash of the headers, the tags and the lock
-	Verified bool   `json:"verified,omitzero"` // the body has matched a checksum of the source
+	Verified bool   `json:"verified,omitzero"` // the object data has matched a checksum of the source
 }
 
 // AliasKey returns the key of the row that leads from Import.ID to the version ID.

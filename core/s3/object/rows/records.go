@@ -4,7 +4,7 @@ package rows
 
 //msgp:limit arrays:65536 maps:1024
 
-// The records below are stored as MessagePack maps with short names. Programs that do not know a new field skip it. If
+// The records below are stored as MessagePack maps with short names. Releases that do not know a new field skip it. If
 // they must not do that, the change needs a new schema byte, which is in front of the record.
 
 // Detail is the part of a version's record that listings do not need.
@@ -13,14 +13,14 @@ type Detail struct {
 
 	Meta  []string `msg:"m,omitempty"` // name, value, name, value …
 	Tags  []string `msg:"t,omitempty"` // key, value, key, value …
-	Blobs []byte   `msg:"b,omitempty"` // blob references of a body with few blobs
-	Body  []byte   `msg:"y,omitempty"` // a tiny body, with FlagInRecord
+	Blobs []byte   `msg:"b,omitempty"` // blob references of an object with few blobs
+	Body  []byte   `msg:"y,omitempty"` // tiny object data, with FlagInRecord
 
 	LockMode  uint8 `msg:"lm,omitempty"` // a LockMode
 	LockUntil int64 `msg:"lu,omitempty"` // Unix time in milliseconds
 	Hold      uint8 `msg:"lh,omitempty"` // a LegalHold
 
-	RestoreAt    int64 `msg:"ra,omitempty"` // Unix time in milliseconds at which an archived body becomes readable
+	RestoreAt    int64 `msg:"ra,omitempty"` // Unix time in milliseconds at which an archived object becomes readable
 	RestoreUntil int64 `msg:"ru,omitempty"` // Unix time in milliseconds at which it stops being readable
 	// encoded grants; empty if the owner has full control and nobody else has access
 	ACL         []byte `msg:"ac,omitempty"`
@@ -48,7 +48,7 @@ type Detail struct {
 	Annotations *AnnotationSet `msg:"an,omitempty"` // nil if the version never had annotations
 }
 
-// Headers has the content headers of an object.
+// Headers holds the content headers of an object.
 type Headers struct {
 	ContentType        string `msg:"ct,omitempty"`
 	CacheControl       string `msg:"cc,omitempty"`
@@ -64,7 +64,7 @@ type AnnotationSet struct {
 	ID    []byte `msg:"i"`           // version ID in the keys of their rows
 	Key   string `msg:"k,omitempty"` // object key in the keys of their rows, if the object was renamed since
 	Count int    `msg:"n"`
-	Bytes int64  `msg:"b"` // what they count for in quotas
+	Bytes int64  `msg:"b"` // their size for quota purposes
 }
 
 // Bucket is the record of a bucket in the control shard.
@@ -129,7 +129,7 @@ type CompletedUpload struct {
 	ID    []byte `msg:"i"`
 	Parts []byte `msg:"p"` // SHA-256 of the list of parts in the request
 
-	Conditions []string `msg:"ck,omitempty"` // those of the Upload
+	Conditions []string `msg:"ck,omitempty"` // copied from the Upload
 }
 
 // Outbox is a change of a version that has to be reported or replicated.
@@ -163,7 +163,7 @@ type Lifecycle struct {
 	Row     []byte `msg:"r,omitempty"` // the pass has processed all rows of the current phase before this one
 }
 
-// ShardMap maps ranges of (bucket, key) to index shards. It is fixed when the store is created.
+// ShardMap maps ranges of (bucket, key) to index shards. It is fixed when the metadata store is created.
 type ShardMap struct {
 	Version uint64       `msg:"v"`
 	Ranges  []ShardRange `msg:"r"`

@@ -14,13 +14,13 @@ import (
 const (
 	FlagMarker    = 1 << iota // a delete marker
 	FlagNull                  // the null version: written while versioning was off or suspended
-	FlagInline                // the body is in a B row of its own
-	FlagManifest              // the body is in blobs that a manifest in the B rows lists
+	FlagInline                // the object data is in a B row of its own
+	FlagManifest              // the object data is in blobs that a manifest in the B rows lists
 	FlagMultipart             // created by completing a multipart upload
 	flagOwner                 // the record has an owner, who is not the bucket's
 	flagNullBelow             // a noncurrent null version exists; the record has its version ID
-	FlagEncrypted             // the body is encrypted; the detail says how
-	FlagInRecord              // the body is in the record, because it is tiny
+	FlagEncrypted             // the object data is encrypted; the detail says how
+	FlagInRecord              // the object data is in the record, because it is tiny
 	FlagOverhead              // an annotation that counts for more than its payload
 	flagImported              // the record has an Import
 	flagShared                // the record has a SharedBody
@@ -29,8 +29,8 @@ const (
 	flagsKnown = 1<<iota - 1
 )
 
-// Version describes one version of an object. Its encoding begins with what listings show, so that listings need not
-// decode the rest:
+// Version describes one version of an object. Its encoding begins with the fields that listings show, so that listings
+// need not decode the rest:
 //
 //	schema | flags | ID | size | modified | class | MD5 | parts | owner | checksums | import | null below | upload | shared | cold | detail
 //
@@ -138,7 +138,7 @@ func (r *Version) openFlags(data []byte) (Decoder, error) {
 	return w, nil
 }
 
-// DecodeSummary decodes what listings show, and returns the reader for the rest. The record refers to data.
+// DecodeSummary decodes the fields that listings show, and returns the reader for the rest. The record refers to data.
 func (r *Version) DecodeSummary(data []byte) (Decoder, error) {
 	w, err := r.openFlags(data)
 	if err != nil {
@@ -219,7 +219,7 @@ func appendSums(b []byte, sums []checksum.Value) []byte {
 	return b
 }
 
-// sums decodes what appendSums encoded, and appends it to dst.
+// sums decodes the output of appendSums, and appends it to dst.
 func (r *Decoder) sums(dst []checksum.Value) []checksum.Value {
 	for n := r.Byte(); n > 0 && r.Err == nil; n-- {
 		s := checksum.Value{Algorithm: checksum.Algorithm(r.Byte()), Type: checksum.Type(r.Byte())}

@@ -51,7 +51,7 @@ func (p *Proxy) checkHealth(ctx context.Context, t *target, c checker) {
 	}
 }
 
-// setResult makes the traffic follow a new result. The caller holds p.mu.
+// setResult updates routing for a new health check result. The caller holds p.mu.
 func (p *Proxy) setResult(t *target, group string, r Result) {
 	p.results[t.key] = r
 	if r.Healthy {
@@ -67,7 +67,7 @@ func (p *Proxy) setResult(t *target, group string, r Result) {
 }
 
 // changes reports whether a result that has come several times in a row replaces the known one. A new reason for a
-// failure does so only now and then, because each change is a commit.
+// failure does so only occasionally, because each change is a commit.
 func (c checker) changes(known, r Result, inARow int) bool {
 	switch {
 	case r == known:

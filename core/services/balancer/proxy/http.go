@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// The statuses that AWS has added to those of HTTP.
+// Nonstandard HTTP status codes that AWS uses.
 const statusClientLeft, statusTooManyHops, statusWrongVersion, statusProviderRefused = 460, 463, 464, 561
 
 const forwardedFor, traceID = "X-Forwarded-For", "X-Amzn-Trace-Id"
@@ -26,7 +26,7 @@ const forwardedFor, traceID = "X-Forwarded-For", "X-Amzn-Trace-Id"
 func (s *socket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	t, l := s.current()
 	if l == nil || !l.Protocol.IsHTTP() || l.Protocol.IsSecure() != (r.TLS != nil) {
-		panic(http.ErrAbortHandler) // the connection was made to a former listener
+		panic(http.ErrAbortHandler) // the connection was made to a previous listener
 	}
 	x, p := s.begin(t, l, r.RemoteAddr), s.proxy
 	x.ResponseWriter, x.request, x.tls = w, r, r.TLS
@@ -165,7 +165,7 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 	}
 }
 
-// setTLSHeaders describes the TLS of the client, in place of what the client claims.
+// setTLSHeaders sets the headers that describe the client's TLS connection, overwriting client-supplied values.
 func (x *exchange) setTLSHeaders(h http.Header) {
 	var values [2]string
 	if x.tls != nil {
@@ -233,7 +233,7 @@ func (x *exchange) respond(status int, contentType, body string) {
 	_, _ = io.WriteString(x, body) // fails if the client has left
 }
 
-// WriteHeader notes the status, and adds the headers of the load balancer.
+// WriteHeader records the status, and adds the headers of the load balancer.
 func (x *exchange) WriteHeader(status int) {
 	for name, value := range x.listener.ResponseHeaders {
 		x.Header().Set(name, value)

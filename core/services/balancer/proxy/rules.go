@@ -88,7 +88,7 @@ func (x *exchange) findRule(path string) *balancer.Rule {
 	return rules[len(rules)-1]
 }
 
-// afford counts the comparison of a text with a value, and reports whether the request may continue.
+// afford charges a comparison to the request's work limit, and reports whether the request may continue.
 func (x *exchange) afford(text string) bool {
 	x.matchSteps += 256 + len(text)
 	return x.matchSteps <= maxMatchSteps
@@ -155,7 +155,7 @@ func normalPath(p string) string {
 	return clean
 }
 
-// location returns where a redirect leads. As at AWS, the URL always has a port.
+// location returns where a redirect leads. As in AWS, the URL always has a port.
 func (x *exchange) location(to *balancer.Redirect) string {
 	u := x.request.URL
 	fill := strings.NewReplacer("#{protocol}", scheme(x.listener.Protocol), "#{host}", x.hostname(),

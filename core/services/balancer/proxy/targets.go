@@ -69,7 +69,7 @@ func (p *Proxy) ensureTarget(to *target, t *table, g *Group, m Member) *target {
 	return to
 }
 
-// targetTLS returns the settings for connections to targets. As at AWS, their certificates are not verified: nobody in
+// targetTLS returns the settings for connections to targets. As in AWS, their certificates are not verified: nobody in
 // a VPC can take the address of another.
 func targetTLS() *tls.Config { return &tls.Config{InsecureSkipVerify: true} }
 
@@ -103,7 +103,7 @@ func (p *Proxy) connect(ctx context.Context, to *target, address string) (net.Co
 
 func (t *target) dial(ctx context.Context, address string) (net.Conn, error) {
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: t.from.Load().AsSlice()}, KeepAlive: -1,
-		// Each target has all source ports, and none of them stands in the way of a new listener.
+		// Each target can use the full source port range, and those ports never block a new listener.
 		Control: enable(append(platform.LatePortOptions(), [2]int{unix.SOL_SOCKET, unix.SO_REUSEADDR})...)}
 	return d.DialContext(ctx, "tcp", address)
 }
@@ -131,9 +131,10 @@ func (t *target) address(port int) string {
 // pool chooses among the targets of a group.
 type pool struct {
 	*Group
-	token  string // names the group in cookies
-	turn   atomic.Uint64
-	usable atomic.Pointer[map[netip.Addr][]*target] // by the address of the node; the zero value has those of all zones
+	token string // names the group in cookies
+	turn  atomic.Uint64
+	// keyed by the address of the node; the zero value has those of all zones
+	usable atomic.Pointer[map[netip.Addr][]*target]
 }
 
 // fill computes the usable targets of a pool. The caller holds p.mu.

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Stream is a log stream. All times in this package are milliseconds since 1970.
+// Stream is a log stream. All times in this package are Unix milliseconds.
 type Stream struct {
 	Name                  string
 	Number                int64 // random, so that a later stream with the same name does not get these events
@@ -25,7 +25,7 @@ type Stream struct {
 	revision kv.Index
 }
 
-// rowBytes is what a stream or a chunk counts for its keys and its description, besides the stream's name.
+// rowBytes is the metadata overhead charged per stream or chunk, in addition to the stream name.
 const rowBytes = 256
 
 func (s *Stream) size() int64 { return int64(rowBytes + 3*len(s.Name)) }
@@ -74,9 +74,9 @@ func (s *Store) CreateStream(ctx context.Context, g GroupID, name string) error 
 
 // Listing selects a page of streams.
 type Listing struct {
-	Prefix           string // of the names; not with ByTime
+	Prefix           string // prefix of the names; not with ByTime
 	ByTime, Backward bool
-	After            string // what the page before has returned
+	After            string // pagination token from the previous page
 	Limit            int
 }
 

@@ -2,7 +2,7 @@
 // or on space-delimited fields (https://docs.aws.amazon.com/AmazonCloudWatch/latest/logs/FilterAndPatternSyntax.html).
 //
 // It guarantees that a match takes linear time in the length of the message. The caller must limit the length of a
-// pattern. It may not know where messages come from.
+// pattern. It must not depend on where messages come from.
 package pattern
 
 import (
@@ -38,7 +38,7 @@ func anyOf(tests []test) test {
 // Match reports whether a message matches.
 func (p *Pattern) Match(m *Message) bool { return p.test(m) }
 
-// parser keeps its first error, and has no text left from then on.
+// parser records the first error, and then behaves as if the input had ended.
 type parser struct {
 	*Pattern
 	rest      string
@@ -82,7 +82,7 @@ func (p *parser) more() bool {
 	return p.rest != ""
 }
 
-// take consumes a token, in any case, if it comes next.
+// take consumes a token, case-insensitively, if it comes next.
 func (p *parser) take(token string) bool {
 	found := p.more() && len(p.rest) >= len(token) && strings.EqualFold(p.rest[:len(token)], token)
 	if found {
@@ -97,7 +97,7 @@ func (p *parser) expect(token string) {
 	}
 }
 
-// word consumes the text before a space or one of some characters.
+// word consumes the text before a space or one of the given characters.
 func (p *parser) word(ends string) (text string) {
 	p.more()
 	n := strings.IndexAny(p.rest+" ", spaces+ends)
@@ -140,7 +140,7 @@ func (p *parser) literal(ends string) string {
 	return p.word(ends)
 }
 
-// regex consumes a regular expression after its first percent sign. As at AWS, it may have no groups.
+// regex consumes a regular expression after its first percent sign. As in AWS, it may have no groups.
 func (p *parser) regex() func(string) bool {
 	text := p.until('%')
 	p.Regexes++
@@ -154,7 +154,7 @@ func (p *parser) regex() func(string) bool {
 	return nil
 }
 
-// terms parses terms. As at AWS, those with a question mark count only if there are no others.
+// terms parses terms. As in AWS, those with a question mark count only if there are no others.
 func (p *parser) terms() test {
 	var required, optional []test
 	for p.more() {

@@ -15,7 +15,7 @@ type Message struct {
 
 	decoded *any
 	split   []string
-	starts  []int // of split in Text
+	starts  []int // offsets in Text of the items in split
 }
 
 // document returns the JSON object that begins at the first brace, or nil.
@@ -45,7 +45,7 @@ func (m *Message) words() []string {
 				m.split, rest = append(m.split, rest[1:n+1]), rest[n+2:]
 				continue
 			}
-			delete(ends, rest[0]) // or each further search would read to the end
+			delete(ends, rest[0]) // otherwise each further search would read to the end
 		}
 		n := strings.IndexAny(rest, spaces)
 		if n < 0 {

@@ -95,7 +95,7 @@ func (s *spool) receive(r *Receive, out *Response) {
 		return
 	}
 	s.reveal()
-	// What joins the line from now on is left to the next request, which matters if Hide is 0.
+	// Messages that become visible from now on are left to the next request, which matters if Hide is 0.
 	end, may, size := s.Line.End, s.step(), 0
 	wanted := func() bool { return len(out.Messages) < r.Max && size < receiveBytes }
 	for wanted() && s.Line.First < end && may() {
@@ -130,7 +130,7 @@ func (s *spool) retire(m *message, r *Receive) bool {
 	s.remove(m)
 	dead := *m
 	dead.origin = s.ARN
-	if s.FIFO { // as at AWS, only there the retention begins again
+	if s.FIFO { // as in AWS, only there the retention restarts
 		dead.Sent = 0
 	}
 	s.tx.open(*r.DeadLetters).add(dead, body, 0)

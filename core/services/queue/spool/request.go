@@ -32,9 +32,9 @@ func (id ID) account() string { return id.owner()[len(Queues):] }
 // Spec describes a spool. All spools of a request must have the same service and account.
 type Spec struct {
 	ID        ID
-	ARN       string // of the queue, topic or subscription
+	ARN       string // ARN of the queue, topic or subscription
 	FIFO      bool
-	Retention time.Duration // 0 lets nothing expire
+	Retention time.Duration // 0 disables expiration
 }
 
 // Request is an operation on a spool. It has one of the fields after Spec.
@@ -51,7 +51,7 @@ type Request struct {
 // Send adds messages, all or none.
 type Send struct {
 	Messages []Outgoing
-	Limit    int64 // of the bytes of the account
+	Limit    int64 // limit of the account's bytes
 	// With FanOut, the request's own spool only numbers and deduplicates the messages, and Targets get them.
 	FanOut  bool
 	Targets []Spec
@@ -67,13 +67,13 @@ type Outgoing struct {
 }
 
 const (
-	// overhead is what the rows of a message count besides its body.
+	// overhead is the size charged per message in addition to its body.
 	overhead = 512
 	// MaxSendBytes limits [Send.Bytes], so that a commit can hold them.
 	MaxSendBytes = 26 << 20
 )
 
-// Bytes returns what the messages and their copies count for the quota.
+// Bytes returns the quota usage of the messages and their copies.
 func (s *Send) Bytes() (n int64) {
 	for _, m := range s.Messages {
 		n += int64((len(m.Body) + overhead) * max(len(m.To), 1))
@@ -91,7 +91,7 @@ type Receive struct {
 	MaxReceives int64
 }
 
-// Receipt names one receive of a message.
+// Receipt is a receipt handle: it identifies one delivery of a message.
 type Receipt struct{ Number, Nonce, Receives int64 }
 
 // Change deletes a received message, or hides it for another time from now on.
@@ -101,7 +101,7 @@ type Change struct {
 	Hide   time.Duration
 }
 
-// MaxHidden is how long a message can be hidden after a receive.
+// MaxHidden is the maximum visibility timeout.
 const MaxHidden = 12 * time.Hour
 
 // Outcome is the result of a Change.
@@ -118,16 +118,16 @@ const (
 // Move turns visible messages into new messages of other spools.
 type Move struct {
 	Max int
-	To  map[string]Spec // by Message.Origin
+	To  map[string]Spec // keyed by Message.Origin
 }
 
 // Message is a stored message. The result of a Send has only ID, Number and Duplicate.
 type Message struct {
 	Receipt
 	ID                  uuid.UUID
-	Sent, FirstReceived int64 // milliseconds since 1970
+	Sent, FirstReceived int64 // Unix milliseconds
 	Group               string
-	Origin              string // of a dead letter: the ARN of its former spool
+	Origin              string // for a dead letter, the ARN of its source spool
 	Body                []byte
 	Duplicate           bool
 }

@@ -50,7 +50,7 @@ func below(prefix string) kv.ScanOptions {
 // span is the positions from First up to, but not including, End.
 type span struct{ First, End int64 }
 
-// head is stored with the ARN of its spool. All times in rows are milliseconds since 1970.
+// head is stored with the ARN of its spool. All times in rows are Unix milliseconds.
 type head struct {
 	Depth
 	Numbers, Line, Memos span
@@ -125,7 +125,7 @@ func (tx *transaction) get(key string) kv.Value {
 	return value
 }
 
-// rowCost makes a limit of transaction.size also limit the number of rows.
+// rowCost is added to transaction.size per row, so that the size limit also bounds the row count.
 const rowCost = 256
 
 // read decodes a row, and reports whether the row exists.

@@ -29,9 +29,9 @@ type spool struct {
 	tx       *transaction
 	stored   head
 	revision kv.Index
-	earliest int64 // of the timers that the transaction has set
+	earliest int64 // earliest of the timers that the transaction has set
 	written  bool
-	sooner   bool // those who wait for a message must look again
+	sooner   bool // waiting receivers must check for messages again
 }
 
 type message struct {
@@ -175,7 +175,7 @@ func (s *spool) front() *message {
 
 func (s *spool) timersDue() bool { return s.hasTimers() && s.Due <= s.tx.now }
 
-// reveal makes messages visible whose time has come.
+// reveal makes messages visible once their delay or visibility timeout has expired.
 func (s *spool) reveal() {
 	if !s.timersDue() {
 		return
@@ -200,7 +200,7 @@ func (s *spool) expired(m *message) bool {
 	return s.Retention > 0 && s.tx.clock.Passed(time.UnixMilli(m.Sent).Add(s.Retention))
 }
 
-// recall returns what remember has got for a key within memoTime, or nil.
+// recall returns the value that remember stored for a key within memoTime, or nil.
 func (s *spool) recall(key string) []byte {
 	var until int64
 	var value string

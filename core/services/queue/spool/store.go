@@ -25,26 +25,26 @@ const (
 
 // Peers are the other nodes of a cluster.
 type Peers interface {
-	// Forward has the node that serves a shard call [Store.Apply]. It returns nil and nil if this node is to do that.
+	// Forward calls [Store.Apply] on the node that serves a shard. It returns nil, nil if that is this node.
 	Forward(context.Context, kv.Shard, *Request) (*Response, error)
-	// Wake has the other nodes call [Store.Wake] soon, if they can be reached. It does not block.
+	// Wake asks the other nodes to call [Store.Wake] soon, if they can be reached. It does not block.
 	Wake(arns []string)
 }
 
 // Store holds the spools of all accounts. It is safe for concurrent use once its fields are set.
 type Store struct {
 	KV     kv.Store
-	Shards int   // of the embedded store, so that a move to a database changes the shard of no account
+	Shards int   // number of shards of the embedded store, so that a move to a database changes the shard of no account
 	Peers  Peers // may be nil
 	// OnReady, if set, learns of this node's commits after which a message may be due earlier. It must not block.
 	OnReady func(arn string)
 
 	mu      sync.Mutex
-	lanes   map[string]*lane   // by service and account
-	lounges map[string]*lounge // by ARN
+	lanes   map[string]*lane   // keyed by service and account
+	lounges map[string]*lounge // keyed by ARN
 }
 
-// lane has the requests of an account that are in progress. The caller of the first one commits for all.
+// lane holds the requests of an account that are in progress. The caller of the first one commits for all.
 type lane struct{ calls []*call }
 
 type call struct {
@@ -62,7 +62,7 @@ func (s *Store) shardOf(account string) kv.Shard {
 // ErrDropped means that the spool has been discarded meanwhile.
 var ErrDropped = errs.New(errs.Unavailable, "ServiceUnavailable", "The queue has just been purged or deleted.")
 
-// Do performs a request. After an error of the kind errs.Unavailable, the request may have had its effect.
+// Do performs a request. After an error of kind errs.Unavailable, the request may have had its effect.
 func (s *Store) Do(ctx context.Context, r *Request) (out *Response, err error) {
 	if err = ctx.Err(); err == nil && s.Peers != nil {
 		out, err = s.Peers.Forward(ctx, s.shardOf(r.ID.account()), r)

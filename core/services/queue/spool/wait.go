@@ -9,11 +9,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// recheck is how long a node of a cluster trusts that it would have been woken. The call may have been lost.
+// recheck is the fallback polling interval in a cluster, where a wake-up call may be lost.
 const recheck = 3 * time.Second
 
-// lounge has the long polls of a queue on this node. Only one poll is woken at a time, so a message causes one
-// or two receives however many polls wait.
+// lounge holds the long polls of a queue on this node. Only one poll is woken at a time, so a message causes one or two
+// receives however many polls wait.
 type lounge struct {
 	turn, woken chan struct{}
 
@@ -23,7 +23,7 @@ type lounge struct {
 	quietUntil time.Time // a receive would find nothing before
 }
 
-// Wake makes the long polls of some queues look again.
+// Wake wakes the long polls on the given queues, so that they check for messages.
 func (s *Store) Wake(arns []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,7 +112,7 @@ func (s *Store) Poll(ctx context.Context, p Poll) ([]Message, error) {
 	}
 }
 
-// noteQuiet notes how long the result of an empty receive holds, unless a wake has come since the receive began.
+// noteQuiet records how long the result of an empty receive holds, unless a wake has come since the receive began.
 func (s *Store) noteQuiet(l *lounge, wakes uint64, out *Response) time.Duration {
 	quiet := time.Minute
 	if !kv.Alone(s.KV) {

@@ -16,7 +16,7 @@ const (
 // Scope evaluates the functions of a template. It is not safe for concurrent use.
 type Scope struct {
 	*Template
-	// Values has the parameters and the pseudo parameters.
+	// Values holds the parameters and the pseudo parameters.
 	Values Object
 	// Attribute returns an attribute of a resource, or its Ref for the attribute "". If nil, all are Unknown.
 	Attribute func(resource, attribute string) (any, error)
@@ -36,7 +36,7 @@ type Scope struct {
 	Mask   bool
 	Secret func(parameter string) bool
 
-	section    string // that is being evaluated
+	section    string // section that is being evaluated
 	conditions map[string]*bool
 	left       allowance
 	depth      int
@@ -50,7 +50,7 @@ func NewScope(t *Template, values Object) *Scope {
 }
 
 // Evaluate returns a value of a section with its functions applied, and its dynamic references to plain parameters
-// resolved. References to secrets stay as they are; see [Resolve].
+// resolved. References to secrets are left unchanged; see [Resolve].
 func (s *Scope) Evaluate(section string, v any) (any, error) {
 	s.section = section
 	v, err := s.eval(v)
@@ -137,7 +137,7 @@ func (s *Scope) CheckRules() error {
 	return nil
 }
 
-// callOf returns the name and the argument of a function, or "" if v is no call of a function.
+// callOf returns the name and the argument of a function, or "" if v is not an intrinsic function call.
 func callOf(v any) (name string, argument any) {
 	if o, _ := v.(Object); len(o) == 1 {
 		for name, argument := range o {

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// MaxBytes is the maximum size of a template, as at AWS.
+	// MaxBytes is the maximum size of a template, as in AWS.
 	MaxBytes = 1 << 20
 	// maxExpanded is the maximum [Size] of a template after aliases and transforms.
 	maxExpanded = 2 * MaxBytes
@@ -75,7 +75,7 @@ func (r *jsonReader) node() *yaml.Node {
 	return n
 }
 
-// allowance is how many more bytes of values may be made.
+// allowance is the remaining byte budget for generated values.
 type allowance int
 
 func (a *allowance) spend(size, depth int) error {
@@ -159,7 +159,7 @@ func (a *allowance) decodeMapping(n *yaml.Node, depth int) (Object, error) {
 	return out, nil
 }
 
-// Line returns the line of the value at a path of member names and list indexes. If the text has no such value, because
+// Line returns the line of the value at a path of field names and list indexes. If the text has no such value, because
 // a function or a transform makes the value, Line returns the line of the nearest ancestor.
 func (t *Template) Line(path ...string) int {
 	n, line := t.syntax, t.syntax.Line

@@ -9,7 +9,7 @@
 // # Values
 //
 // A value is an [Object], an []any, a string, a bool, a json.Number or an [Opaque]. A scalar keeps its spelling, so
-// 2010-09-09 and 000644 are strings, and 1.10 stays 1.10. nil stands for AWS::NoValue.
+// 2010-09-09 and 000644 are strings, and 1.10 stays 1.10. nil means AWS::NoValue.
 package template
 
 import (
@@ -23,10 +23,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Object is a value with members.
+// Object is a value with fields.
 type Object = map[string]any
 
-// Opaque stands for a value that cannot or may not be shown. A function of an opaque value is opaque.
+// Opaque represents a value that cannot or may not be shown. A function of an opaque value is opaque.
 type Opaque string
 
 // The opaque values, as AWS spells them.
@@ -80,7 +80,7 @@ func List(v any) []any {
 	return []any{v}
 }
 
-// Member returns the value at a path of member names, or nil.
+// Member returns the value at a path of field names, or nil.
 func Member(v any, path ...string) any {
 	for _, name := range path {
 		o, _ := v.(Object)
@@ -155,7 +155,7 @@ func escapedLength(text string) int {
 	return n
 }
 
-// Names returns the sorted keys of some maps, each once.
+// Names returns the sorted keys of the given maps, each once.
 func Names[V any](all ...map[string]V) (names []string) {
 	for _, m := range all {
 		names = slices.AppendSeq(names, maps.Keys(m))
@@ -164,8 +164,8 @@ func Names[V any](all ...map[string]V) (names []string) {
 	return slices.Compact(names)
 }
 
-// mapChildren returns a copy of an object or a list with the results of f. It leaves out results that are nil, and
-// returns a scalar unchanged.
+// mapChildren returns a copy of an object or a list with the results of f. It omits results that are nil, and returns a
+// scalar unchanged.
 func mapChildren(v any, f func(any) (any, error)) (any, error) {
 	switch v := v.(type) {
 	case Object:

@@ -19,10 +19,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/meter"
 )
 
-// List has the prices that hold from a day on, until the day of the next list.
+// List holds the prices that hold from a day on, until the day of the next list.
 type List struct {
 	From     string  `json:"from"`     // YYYY-MM-DD, in UTC
-	Currency string  `json:"currency"` // of ISO 4217
+	Currency string  `json:"currency"` // ISO 4217 code
 	Prices   []Price `json:"prices"`
 	FromLine int     `json:"-"` // the line of From in the text of Parse
 }
@@ -35,9 +35,9 @@ type Price struct {
 	Unit      string          `json:"unit"`
 }
 
-// Start returns the time from which the list holds, in seconds since 1970.
+// Start returns the time from which the list holds, in Unix seconds.
 func (l *List) Start() int64 {
-	day, _ := time.Parse(time.DateOnly, l.From) // Parse has checked it
+	day, _ := time.Parse(time.DateOnly, l.From) // already validated by Parse
 	return day.Unix()
 }
 

@@ -2,7 +2,7 @@
 //
 // It guarantees that volumes and the image cache together restore at most MaxTransfers snapshots at a time, apart from
 // the spare slots of the per-account fair queue, and that no file is made in the disk's reserve. It needs the qemu
-// tools. It may not know what a file is used for.
+// tools. It must not depend on what a file is used for.
 package diskfile
 
 import (
@@ -45,8 +45,8 @@ func NewCreator(snapshots Snapshots, disk diskspace.Disk, parallel int) *Creator
 	return &Creator{snapshots, disk, controller.NewTurns(parallel, controller.SpareSlots), NewTransfers()}
 }
 
-// Create makes a disk file, with the content of a snapshot unless from is nil. It returns diskspace.ErrFull if the disk
-// has no space for the file now.
+// Create creates a disk file, with the content of a snapshot unless from is nil. It returns diskspace.ErrFull if the
+// disk has no space for the file now.
 func (c *Creator) Create(ctx context.Context, d *hypervisor.Disk, sizeGiB int, from *records.Content) error {
 	size := int64(sizeGiB) << 30
 	write := func(ctx context.Context) error {
@@ -69,7 +69,7 @@ func (c *Creator) Create(ctx context.Context, d *hypervisor.Disk, sizeGiB int, f
 }
 
 // writeInFull runs write, which makes a file without holes. Lack of space is final here: further tries would fill the
-// disk again and again.
+// disk repeatedly.
 func (c *Creator) writeInFull(ctx context.Context, size int64, write func(context.Context) error) error {
 	err := c.restores.Do(ctx, func() error {
 		if err := c.disk.Check(diskspace.Shared, size); err != nil {
