@@ -3,7 +3,7 @@ import type { Lazy } from './parts/lazy';
 
 /** A view with a URL. Views with a label are in the navigation. */
 export interface View {
-  /** A pattern of wouter: /ec2/volumes/:id. */
+  /** A wouter route pattern: /ec2/volumes/:id. */
   path: string;
   label?: string;
   /**
@@ -24,7 +24,7 @@ export interface Hit {
 /** Returns the calls that find resources by ID, name or tag, by the plural names of the resources. */
 export type Search = (text: string) => Record<string, Call<Hit[]>>;
 
-/** A group of the navigation. Its module must not import a client of the SDK, since every page loads the module. */
+/** A group of the navigation. Its module must not import an SDK client, since every page loads the module. */
 export interface Section {
   title: string;
   views: View[];

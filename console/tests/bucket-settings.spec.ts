@@ -113,7 +113,7 @@ test('the properties of a bucket are set and removed @long', async ({ ui, page, 
     await ui.inspect('bucket-encryption');
   });
   await expect(ui.region('Default encryption')).toContainText('SSE-C blockedYes');
-  await change(ui, 'Object lock', 'Edit object lock', '2 years', async () => {
+  await change(ui, 'Object Lock', 'Edit object lock', '2 years', async () => {
     await ui.choose('Default retention', 'Governance');
     await ui.fill('Or years', '2');
   });
@@ -158,7 +158,7 @@ test('the properties of a bucket are set and removed @long', async ({ ui, page, 
   await change(ui, 'Static website', 'Remove website', 'not a website');
   await change(ui, 'Server access logging', 'Remove logging', 'not logged');
   await change(ui, 'Tags', 'Edit tags', 'There are none', () => ui.act('Remove', ui.dialog));
-  await change(ui, 'Object lock', 'Edit object lock', 'None', () => ui.choose('Default retention', 'None'));
+  await change(ui, 'Object Lock', 'Edit object lock', 'None', () => ui.choose('Default retention', 'None'));
   await page.getByRole('link', { name: key }).click();
   await expect(ui.region('Details')).toContainText('alias/photos');
   await page.goBack();

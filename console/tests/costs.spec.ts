@@ -71,7 +71,7 @@ test('the operator sets prices, and console, API and command have the same total
   await expect(ui.dialog.getByRole('alert')).toContainText('line 5');
   await ui.fill('Price list', prices);
   await ui.submit('Add price list', 'is saved');
-  await expect(ui.region('From 2026-01-01')).toContainText(/In force.*0.0812345679 EUR/);
+  await expect(ui.region('From 2026-01-01')).toContainText(/In effect.*0.0812345679 EUR/);
 
   // Once the volume is gone, the totals stand still.
   const report = () => aureole(server, 'usage', '--month', month, '--json');

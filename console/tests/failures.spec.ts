@@ -4,7 +4,7 @@ import { move, navigationURLs, patterns } from './views';
 /** Views that make no call until the user asks for something. */
 const forms = /simulator|uploads/;
 
-test('every list tells a user without rights what is not allowed', async ({ ui, page, server }) => {
+test('every list tells a user without access what is not allowed', async ({ ui, page, server }) => {
   const [request] = await Promise.all([page.waitForRequest(/v1\/access/), ui.open('/')]);
   const checks = new URL(request.url()).searchParams.get('checks')?.split(',');
   const urls = await navigationURLs(page);

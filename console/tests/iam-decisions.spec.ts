@@ -132,7 +132,7 @@ test('the simulator shows each decision with its statement @long', async ({ ui, 
   await expect(result('s3:GetObject')).not.toContainText('ec2:*');
 });
 
-test('the audit is searched by attribute and time, and leads to "why?" @long', async ({ ui, page, server }) => {
+test('the audit log is searched by attribute and time, and leads to "why?" @long', async ({ ui, page, server }) => {
   const iam = new IAMClient(server.config());
   const ann = await server.user('ann');
   for (let i = 0; i < 25; i++) await iam.send(new CreateUserCommand({ UserName: `user-${i}` }));

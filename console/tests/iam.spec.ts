@@ -70,7 +70,7 @@ async function removeTag(ui: Console) {
 
 const tags = [{ Key: 'team', Value: 'blue' }];
 
-test('a user gets rights and a key, and is deleted with all that depends on it @long', async ({ ui, page, server }) => {
+test('a user gets access and a key, and is deleted with all that depends on it @long', async ({ ui, page, server }) => {
   const iam = new IAMClient(server.config());
   await iam.send(new CreateGroupCommand({ GroupName: 'staff' }));
   const UserName = 'ann+ops@example.com';

@@ -108,7 +108,7 @@ test('the wizard launches an instance, whose page shows it until it is terminate
   const [root, extra] = stored.BlockDeviceMappings?.map((mapping) => mapping.Ebs?.VolumeId) ?? [];
   await ui.act('Terminate');
   await expect(ui.dialog).toContainText(`It destroys:instance ${id} (${markup}) volume ${root} (/dev/sda1)`);
-  await expect(ui.dialog).toContainText(`These stay: volume ${extra}`);
+  await expect(ui.dialog).toContainText(`These are kept: volume ${extra}`);
   await ui.submit('Terminate', 'Terminating');
   await expect(ui.region('Details')).toContainText('terminated');
   const volumes = async () => (await ec2.send(new DescribeVolumesCommand())).Volumes?.map((v) => v.VolumeId);
@@ -152,7 +152,7 @@ test('the settings of an instance are changed @long', async ({ ui, page, server 
   const id = await run('db');
   await ui.open(`/ec2/instances/${id}`);
   await expect(ui.region('Details')).toContainText('running');
-  await expect(page.getByText('No security group of the instance admits TCP port 22')).toBeVisible();
+  await expect(page.getByText('No security group of the instance allows TCP port 22')).toBeVisible();
   await tab(ui, 'System log');
   await expect(ui.region('System log')).toContainText('get-console-output');
   await ui.inspect('system-log');

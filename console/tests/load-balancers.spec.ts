@@ -67,7 +67,7 @@ test('a target says why it is unused, and is healthy once a listener forwards to
   await expect(ui.row(id).getByText('healthy', { exact: true })).toBeVisible();
 });
 
-test('a new balancer has the only VPC, and its subnets are chosen at once @long', async ({ ui, page }) => {
+test('a new load balancer has the only VPC, and its subnets are chosen at once @long', async ({ ui, page }) => {
   await ui.open('/elb/balancers');
   await ui.act('Create load balancer');
   await ui.fill('Name', 'web');
@@ -91,14 +91,14 @@ test('rules are added, changed without loss and deleted @long', async ({ ui, pag
 
   await ui.act('HTTP:80');
   await ui.act('Add rule');
-  await ui.fill('Values, one on each line', '/api/*\n/v2/*');
+  await ui.fill('Values, one per line', '/api/*\n/v2/*');
   await ui.act('Add condition', ui.dialog);
   await ui.choose('Condition', 'Header');
   await ui.fill('Header name', 'X-Note');
-  await ui.fill('Values, one on each line', markup);
+  await ui.fill('Values, one per line', markup);
   await ui.act('Add condition', ui.dialog);
   await ui.choose('Condition', 'Query');
-  await ui.fill('Values, one on each line', 'a=b=c\nbeta');
+  await ui.fill('Values, one per line', 'a=b=c\nbeta');
   await ui.choose('Target group', /blue/);
   await ui.act('Add target group', ui.dialog);
   await ui.choose('Target group', /green/);

@@ -53,7 +53,7 @@ test('an administrator adds and removes the MFA device of a user', async ({ ui, 
 test.describe(() => {
   test.use({ flags: ['--require-mfa=all'] });
 
-  test('a user without rights enrols on demand, and then signs in with a code', async ({ ui, page, server }) => {
+  test('a user without access enrols on demand, and then signs in with a code', async ({ ui, page, server }) => {
     const [iam, Password] = [new IAMClient(server.config()), 'First-password-1'];
     await iam.send(new CreateUserCommand({ UserName: 'ann' }));
     await iam.send(new CreateLoginProfileCommand({ UserName: 'ann', Password }));

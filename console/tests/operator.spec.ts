@@ -96,7 +96,7 @@ test('the operator creates an account, limits it and closes it @long', async ({ 
   await s3.send(new ListBucketsCommand());
 });
 
-test('a tenant and a user with few rights are told what they may not see', async ({ ui, page, server }) => {
+test('a tenant and a user with few grants are told what they may not see', async ({ ui, page, server }) => {
   const { accessKey, secretKey } = JSON.parse(aureole(server, 'admin', 'account', 'create', 'red'));
   await ui.open('/operator/status', { accessKeyId: accessKey, secretAccessKey: secretKey });
   await expect(page.getByRole('alert')).toContainText("only principals of the operator's account may");
@@ -198,7 +198,7 @@ test('a scrub runs in the background and names the objects that are lost @long',
   await ui.open('/operator/repair');
   await ui.act('Run now', scrub);
   await ui.submit('Run now', 'Scrub has begun');
-  await expect(scrub).toContainText('found damage that remains');
+  await expect(scrub).toContainText('found unrepaired corruption');
   await expect(ui.region('Objects with missing data')).toContainText(markup);
   await ui.inspect('operator-repair');
 });
@@ -253,7 +253,7 @@ test.describe('in a cluster', () => {
     await ui.inspect('operator-hosts');
     await ui.act('Drain instances');
     await expect(ui.dialog).toContainText('aureole cluster drain third --instances-only');
-    await ui.submit('Drain instances', 'third gives up its instances');
+    await ui.submit('Drain instances', 'third is draining its instances');
     await expect(ui.region('Drain')).toContainText('Instances: none left');
     await ui.act('Promote');
     await ui.submit('Promote', 'third is promoted');

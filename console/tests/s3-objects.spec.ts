@@ -28,7 +28,7 @@ test('a bucket is created, browsed, copied from, emptied and deleted', async ({ 
   await expect(ui.row('.jpg')).toHaveCount(1);
   await ui.select('2026/07.jpg');
   await ui.act('Share');
-  await expect(ui.dialog).toContainText('ends with them');
+  await expect(ui.dialog).toContainText('expires with them');
   await ui.submit('Share');
   const link = await page.getByRole('figure', { name: 'link' }).locator('pre').innerText();
   expect(await (await fetch(link)).text()).toBe('2026/07.jpg');
@@ -94,7 +94,7 @@ test('versions are undeleted, made current, locked and deleted', { tag: '@long' 
   await ui.open('/s3/buckets');
   await ui.act('Create bucket');
   await ui.fill('Name', Bucket);
-  await page.getByRole('checkbox', { name: 'Object lock' }).check();
+  await page.getByRole('checkbox', { name: 'Object Lock' }).check();
   await ui.submit('Create bucket', 'records is created');
   const { VersionId = '' } = await bucket.put(Key, 'first', { ServerSideEncryption: 'AES256' });
   await bucket.put(Key, 'second');
@@ -140,7 +140,7 @@ test('versions are undeleted, made current, locked and deleted', { tag: '@long' 
   await expect(ui.region('Encryption').getByRole('link').getByTitle(arn)).toBeVisible();
   await ui.inspect('object-properties');
 
-  await page.getByRole('tab', { name: 'Object lock' }).click();
+  await page.getByRole('tab', { name: 'Object Lock' }).click();
   await ui.act('Edit retention', ui.region('Retention'));
   await ui.fill('Retain until', '2099-01-31');
   await ui.submit('Save', 'The retention is saved');

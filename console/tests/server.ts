@@ -70,7 +70,7 @@ export class Server {
     rmSync(this.dir, { recursive: true, force: true });
   }
 
-  /** The settings for a client of the SDK: `new S3Client(server.config())`. */
+  /** The settings for an SDK client: `new S3Client(server.config())`. */
   config(keys = this.root) {
     return { endpoint: this.endpoint, region: 'us-east-1', credentials: { ...keys }, forcePathStyle: true };
   }

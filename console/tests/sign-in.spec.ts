@@ -153,13 +153,13 @@ test('a user changes a first password, switches to a role and back, and signs ou
   await menu(ui, 'ann').click();
   await server.stop();
   await page.getByRole('menuitem', { name: 'Sign out' }).click();
-  await expect(page.getByRole('note')).toContainText('the server could not end it');
+  await expect(page.getByRole('note')).toContainText('the server could not revoke the session');
   await server.start();
   await signIn(third);
   await expect(menu(ui, 'ann')).toBeVisible();
 });
 
-test('a link names its account, asks, and signs the root in once', async ({ ui, page, server }) => {
+test('a link names its account, asks, and signs in as root once', async ({ ui, page, server }) => {
   const newLink = () => execFileSync(binary, ['sign-in', '--data', server.data], { env: {} }).toString().trim();
   const link = newLink();
   await page.goto(link);

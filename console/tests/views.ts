@@ -10,7 +10,7 @@ export const patterns = readdirSync('src')
 /** Returns the URLs in the navigation, also of folded sections. */
 export async function navigationURLs(page: Page) {
   const links = page.getByRole('navigation', { name: 'Services' }).getByRole('link', { includeHidden: true });
-  await links.nth(2).waitFor({ state: 'attached' }); // the sections follow when the user's rights are known
+  await links.nth(2).waitFor({ state: 'attached' }); // the sections follow when the permissions are known
   return [...new Set(await links.evaluateAll((all) => all.map((a) => a.getAttribute('href') ?? '')))];
 }
 

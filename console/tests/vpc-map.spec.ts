@@ -73,7 +73,7 @@ test('the map shows subnets, routes, gateways and instances, and leads to each',
   expect(ui.id).toBe(gateway);
 });
 
-test('the map of a large VPC is bounded, and a user with few rights sees a part @long', async ({
+test('the map of a large VPC is bounded, and a user with few grants sees a part @long', async ({
   ui,
   page,
   server,

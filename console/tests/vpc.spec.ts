@@ -187,7 +187,7 @@ test('an Elastic IP address moves from an instance to an interface @long', async
   await expect(ui.row(address).getByTitle(instance)).toBeVisible();
   await ui.inspect('addresses');
   await ui.act('Associate');
-  await expect(ui.dialog).toContainText(`The address leaves ${instance}`);
+  await expect(ui.dialog).toContainText(`This disassociates it from ${instance}`);
   await ui.choose('Resource type', 'Network interface');
   await ui.choose('Network interface', nic);
   await ui.submit('Associate', `is associated with ${nic}`);

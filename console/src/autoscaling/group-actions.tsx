@@ -89,9 +89,9 @@ const LaunchFields = ({ form: { values, bind } }: { form: Form<Launch> }) => (
 );
 
 const healthTypes = [
-  { value: 'EC2', description: 'The state and the status checks of the instance' },
-  { value: 'ELB', description: 'Also the health checks of the load balancers' },
-  { value: 'EBS', description: 'Also the status of the volumes' },
+  { value: 'EC2', description: 'Instance state and EC2 status checks' },
+  { value: 'ELB', description: 'Adds Elastic Load Balancing health checks' },
+  { value: 'EBS', description: 'Adds EBS volume status checks' },
   { value: 'EBS,ELB', description: 'All of these' },
 ];
 

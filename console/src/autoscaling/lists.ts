@@ -6,7 +6,7 @@ import {
 import { autoscaling } from '../aws/autoscaling';
 import { allPages } from '../aws/call';
 
-/** Milliseconds between two readings of what a group changes by itself. */
+/** The polling interval for Auto Scaling group state, in milliseconds. */
 export const groupPeriod = 3000;
 
 export const describeGroups = (input: AutoScalingGroupNamesType) =>

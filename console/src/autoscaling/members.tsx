@@ -50,7 +50,7 @@ function memberActions(AutoScalingGroupName: string | undefined, rows: Instance[
       fields: (form) => (
         <MultiselectField
           label="Instances"
-          description="The desired capacity grows by their number. The group may terminate them later."
+          description="The desired capacity increases accordingly. The group may terminate them later."
           choices={instances.choices({ 'instance-state-name': 'running' })}
           {...form.bind('chosen')}
         />

@@ -82,14 +82,14 @@ export function Refreshes({ group }: { group: AutoScalingGroup }) {
   const cancel = action({
     label: 'Cancel refresh',
     needs: 'autoscaling:CancelInstanceRefresh',
-    fields: () => 'The instances that were launched so far stay.',
+    fields: () => 'Instances that were already launched are kept.',
     calls: () => autoscaling(CancelInstanceRefreshCommand, { AutoScalingGroupName }),
     done: 'The instance refresh is being cancelled.',
   });
   const rollBack = action({
     label: 'Roll back',
     needs: 'autoscaling:RollbackInstanceRefresh',
-    fields: () => 'The new instances are replaced by instances of the former configuration.',
+    fields: () => 'The new instances are replaced by instances of the previous configuration.',
     calls: () => autoscaling(RollbackInstanceRefreshCommand, { AutoScalingGroupName }),
     done: 'The instance refresh is being rolled back.',
   });

@@ -28,7 +28,7 @@ export async function readJSON<T>(response: Response): Promise<T> {
   });
 }
 
-/** Returns a call of the admin API. `path` follows /admin/v1. Use shownAs if a command of aureole does the same. */
+/** Returns an admin API call. `path` follows /admin/v1. Use shownAs if an aureole command does the same. */
 export function admin<T>(method: string, path: string, input?: unknown): Call<T> {
   const body = input === undefined ? undefined : JSON.stringify(input);
   const url = `${settings.endpoint}/admin/v1${path}`;

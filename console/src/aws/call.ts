@@ -41,7 +41,7 @@ export class Call<T> {
     return new Call(this.cli, this.key, this.send, (response) => f(this.convert(response)));
   }
 
-  /** Returns a call that goes on with further calls. The key must name f and whatever f uses besides the result. */
+  /** Returns a call that continues with further calls. The key must name f and whatever f uses besides the result. */
   chain<U>(key: string, f: (result: T, signal: AbortSignal) => Promise<U>): Call<U> {
     return Call.of(this.cli, async (signal) => f(await this.run(signal), signal), `${this.key}\n${key}`);
   }
@@ -96,7 +96,7 @@ export function credentials() {
   return { accessKeyId, secretAccessKey, sessionToken };
 }
 
-/** The settings of every client of the SDK. The second attempt corrects the clock of the browser. */
+/** The settings of every SDK client. The second attempt corrects the browser's clock. */
 export const clientConfig = () => ({
   ...settings,
   credentials: credentials(),

@@ -3,7 +3,7 @@ import { endpointRequest, readJSON, signer } from './admin';
 import { Call } from './call';
 import { commandLine } from './cli';
 
-/** Returns a call of Cost Explorer, whose requests and responses are plain JSON. */
+/** Returns a Cost Explorer call, whose requests and responses are plain JSON. */
 export const ce = <T>(operation: string, input: object) =>
   Call.of(commandLine('ce', operation, input), async (signal) => {
     const request = endpointRequest('POST', '/', JSON.stringify(input));

@@ -17,7 +17,7 @@ export function quote(word: string) {
 /** Every command names the server. In an ordinary shell, it would otherwise act on the user's account at Amazon. */
 export const endpointOption = `--endpoint-url ${quote(settings.endpoint ?? '')}`;
 
-/** Begins a command of the AWS CLI. */
+/** Begins an AWS CLI command. */
 export const aws = `aws ${endpointOption}`;
 
 /** Spells a name of the API as the AWS CLI does: SSEKMSKeyId is ssekms-key-id, and ClientIDList is client-id-list. */
@@ -61,7 +61,7 @@ function option(service: string, name: string, value: unknown): string[] {
   return [`--${flag}${text.startsWith('-') ? '=' : ' '}${quote(text)}`];
 }
 
-/** Returns the command of the AWS CLI that sends the same request. */
+/** Returns the AWS CLI command that sends the same request. */
 export function commandLine(service: string, operation: string, input: object): string {
   // The CLI reads a value that begins with file:// from a file, and names in the account come from other people.
   if (

@@ -7,7 +7,7 @@ import { clientConfig, service } from './call';
  */
 function protectPath(path: string, { Bucket, Key = '' }: { Bucket?: string; Key?: string }) {
   if (Bucket !== undefined && !/^\w[\w.-]*$/.test(Bucket))
-    throw new Error(`"${Bucket}" is not the name of a bucket. Use lowercase letters, digits, dots and hyphens.`);
+    throw new Error(`"${Bucket}" is not a valid bucket name. Use lowercase letters, digits, dots and hyphens.`);
   if (!/(^|\/)\.\.?(\/|$)/.test(Key)) return path;
   if (!Key.includes('/')) throw new Error(`No browser can address an object with the key "${Key}". Use the AWS CLI.`);
   const start = `/${Bucket}/`;
@@ -40,5 +40,5 @@ export const s3 = service('s3api', () => {
   return current;
 });
 
-/** Returns the time of the server, as far as calls have shown that the clock of the browser is wrong. */
+/** Returns the time of the server, as far as calls have shown that the browser's clock is wrong. */
 export const serverTime = () => new Date(Date.now() + (current?.config.systemClockOffset ?? 0));

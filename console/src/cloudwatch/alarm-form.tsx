@@ -18,10 +18,10 @@ export const comparisons = [
 ];
 
 const missingData = [
-  { value: 'missing', label: 'Is insufficient data' },
-  { value: 'notBreaching', label: 'Is within the threshold' },
-  { value: 'breaching', label: 'Breaches the threshold' },
-  { value: 'ignore', label: 'Keeps the state' },
+  { value: 'missing', label: 'Treat as missing' },
+  { value: 'notBreaching', label: 'Treat as good (not breaching)' },
+  { value: 'breaching', label: 'Treat as bad (breaching)' },
+  { value: 'ignore', label: 'Ignore (maintain the alarm state)' },
 ];
 
 export const findAlarm = (name: string) => describeAlarms({ AlarmNames: [name] }).map(({ items }) => items[0]);
@@ -63,7 +63,7 @@ export const putAlarm = (old: MetricAlarm, statistic = 'Average') =>
         <SelectField label="Missing data" choices={missingData} {...form.bind('missing')} />
         <TextField
           label="Alarm actions"
-          description={`One ARN on each line: a topic, a scaling policy, arn:aureole:webhook:::TARGET, or arn:aws:automate:${settings.region}:ec2:stop (or reboot, terminate).`}
+          description={`One ARN per line: a topic, a scaling policy, arn:aureole:webhook:::TARGET, or arn:aws:automate:${settings.region}:ec2:stop (or reboot, terminate).`}
           rows={2}
           {...form.bind('onAlarm')}
         />

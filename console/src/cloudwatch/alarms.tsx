@@ -87,7 +87,7 @@ const setState = (AlarmName: string) =>
     fields: (form) => (
       <SelectField
         label="State"
-        description="The actions of the state are really performed. The state lasts until the next evaluation."
+        description="This triggers the alarm actions for the state. The state lasts until the next evaluation."
         choices={Object.values(StateValue)}
         {...form.bind('StateValue')}
       />

@@ -25,7 +25,7 @@ const putDashboard = (name = '', body = JSON.stringify(example, null, 2)) =>
     fields: (form) => (
       <>
         {!name && <TextField label="Name" {...form.bind('DashboardName')} />}
-        <TextField label="Body" description="JSON, as at AWS." rows={18} {...form.bind('DashboardBody')} />
+        <TextField label="Body" description="CloudWatch dashboard JSON." rows={18} {...form.bind('DashboardBody')} />
       </>
     ),
     calls: (v) => {

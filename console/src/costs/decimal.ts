@@ -9,13 +9,13 @@ export function decimal(text = '') {
 
 export const sum = (amounts: bigint[]) => amounts.reduce((a, b) => a + b, 0n);
 
-/** Spells an amount that is not negative with all its digits. */
+/** Formats a non-negative amount with all its digits. */
 export function exact(amount: bigint) {
   const digits = `${amount}`.padStart(places + 1, '0');
   return `${digits.slice(0, -places)}.${digits.slice(-places)}`.replace(/\.?0*$/, '');
 }
 
-/** Spells an amount with two places, or a small amount with three significant digits. */
+/** Formats an amount with two decimals, or a small amount with three significant digits. */
 export function rounded(amount: bigint) {
   const step = 10n ** BigInt(Math.max(0, Math.min(places - 2, `${amount}`.length - 3)));
   const [whole = '', fraction = ''] = exact(((amount + step / 2n) / step) * step).split('.');

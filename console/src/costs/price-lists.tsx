@@ -33,7 +33,7 @@ const addList = (latest: PriceList | undefined) =>
       <TextField
         label="Price list"
         description={
-          'From its date on, it replaces the earlier list. "aureole admin prices template" prints all usage types.'
+          'It replaces the previous list from its start date. "aureole admin prices template" prints all usage types.'
         }
         rows={16}
         {...form.bind('document')}
@@ -49,14 +49,14 @@ const deleteList = (list: PriceList) =>
     needs: 'aureole:DeletePrices',
     name: ({ from }) => from,
     call: ({ from }) => command(['admin', 'prices', 'delete', from], 'DELETE', `/prices/${from}`),
-    note: 'The earlier list then holds for its days, also for past ones. The list of a closed month cannot be deleted.',
+    note: 'The previous list then applies instead, even to past days. The list of a closed month cannot be deleted.',
   });
 
 export function PriceLists() {
   const { data } = useCall(priceLists);
   const operator = useAccess()?.('aureole:GetMonthlyUsage');
   const state = (list: PriceList) =>
-    list === inForce(data) ? 'In force' : list.from > today() ? 'Planned' : 'Replaced';
+    list === inForce(data) ? 'In effect' : list.from > today() ? 'Planned' : 'Replaced';
   return (
     <Page
       title="Prices"

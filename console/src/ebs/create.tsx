@@ -116,7 +116,7 @@ export const createSnapshot = (volume = '') =>
         {!volume && <SelectField label="Volume" choices={volumes.choices()} {...form.bind('volume')} />}
         <TextField label="Name" {...form.bind('name')} />
         <TextField label="Description" {...form.bind('description')} />
-        The snapshot has what is on the volume at this instant, but not what a guest still has in its cache.
+        The snapshot captures the data written to the volume so far. It excludes data cached by the guest.
       </>
     ),
     calls: (values) =>

@@ -24,7 +24,7 @@ export function EncryptionFields({ value, onChange }: Binding<Encryption>) {
     <>
       <CheckField
         label="Encrypt"
-        description="What is made from an encrypted source is always encrypted."
+        description="If the source is encrypted, the result is always encrypted."
         value={!!value.Encrypted}
         onChange={(checked) => onChange(checked ? { Encrypted: true } : {})}
       />

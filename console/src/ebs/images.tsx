@@ -95,7 +95,7 @@ function deregister(rows: Image[]) {
     initial: { snapshots: false },
     fields: (form) => (
       <>
-        Instances of the image keep running. The disk of an imported image goes with the image.
+        Instances of the image keep running. The disk of an imported image is deleted with it.
         {ids.length > 0 && (
           <CheckField label="Also delete the snapshots" description={ids.join(', ')} {...form.bind('snapshots')} />
         )}

@@ -47,6 +47,6 @@ export const images = new Kind<Image>({
     ec2(DescribeImagesCommand, { ...query, ImageIds }).map((out) => page(out.Images, out.NextToken)),
 });
 
-/** Returns the period of reloads: short while one of the states is about to change. */
+/** Returns the polling interval: short while one of the states is about to change. */
 export const refreshWhile = (states: (string | undefined)[] = []) =>
   states.some((state) => state?.endsWith('ing')) ? 1000 : 15_000;

@@ -101,7 +101,7 @@ const create = () =>
         <TextField label="Retention (days)" type="number" {...form.bind('days')} />
         <SelectField
           label="Copy to"
-          description="Copies are locked for as many days."
+          description="Copies are locked for the retention period."
           choices={otherRegions()}
           {...form.bind('region')}
         />

@@ -75,7 +75,7 @@ export function SnapshotTable({ where, scope }: { where: Where; scope?: ReactNod
     <ResourceTable
       page={!!scope}
       title="Snapshots"
-      description={scope && <>A snapshot keeps the content of a volume in the object store.{scope}</>}
+      description={scope && <>A snapshot is a point-in-time volume backup in object storage.{scope}</>}
       rows={snapshots.pages(where)}
       refresh={(rows) => refreshWhile(rows?.map((snapshot) => snapshot.State))}
       filter={snapshots.hint}

@@ -87,7 +87,7 @@ function detach(volume: Volume = {}) {
         Unmount the volume in {form.values.InstanceId} first. The guest is asked to release the disk.
         <CheckField
           label="Force"
-          description="Takes the disk from the guest. What the guest still has in its cache is lost."
+          description="Detaches without waiting for the guest. Data that it has not flushed is lost."
           {...form.bind('force')}
         />
       </>
@@ -131,7 +131,7 @@ function actionsOf(rows: Volume[]) {
       'ec2:DeleteVolume',
       rows,
       (VolumeId) => ec2(DeleteVolumeCommand, { VolumeId }),
-      'A volume can be deleted when it is detached. Its snapshots stay.',
+      'A volume can be deleted when it is detached. Its snapshots are kept.',
     ),
   ];
 }

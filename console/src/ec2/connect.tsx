@@ -25,7 +25,7 @@ export function Connect({ instance: i }: { instance: Instance }) {
   const [user, key] = [userOf(image), i.KeyName ? ` -i ${quote(`./${i.KeyName}.pem`)}` : ''];
   const obstacles = [
     !i.PublicIpAddress && 'The instance has no public address.',
-    groups && !groups.some(admitsSSH) && 'No security group of the instance admits TCP port 22 from an address range.',
+    groups && !groups.some(admitsSSH) && 'No security group of the instance allows TCP port 22 from an address range.',
     !i.KeyName && 'The instance was launched without a key pair, so the guest needs a key from elsewhere.',
   ].filter(Boolean);
   return (

@@ -46,7 +46,7 @@ const templateChoices = (text: string) =>
 const CapacityFields = ({ bind }: { bind: (name: 'total' | 'onDemand') => Binding<string> }) => (
   <>
     <TextField label="Target capacity" {...bind('total')} />
-    <TextField label="On-Demand capacity" description="This part of the target is not Spot." {...bind('onDemand')} />
+    <TextField label="On-Demand capacity" description="The rest of the target is Spot." {...bind('onDemand')} />
   </>
 );
 
@@ -73,7 +73,7 @@ export function FleetFields({ bind, instant }: { bind: Form<typeof newFleet>['bi
       />
       <MultiselectField
         label="Subnets"
-        description="Without a choice, the template decides."
+        description="Defaults to the launch template setting."
         choices={subnets.choices()}
         {...bind('subnets')}
       />
@@ -123,7 +123,7 @@ export const editCapacity = (
     done: 'The capacity is saved.',
   });
 
-/** Ends fleets or Spot requests, and asks whether their instances end too. */
+/** Cancels fleets or Spot requests, and asks whether to terminate their instances. */
 export const ending = (label: string, needs: Needs, names: string[], calls: (terminate: boolean) => Call<unknown>[]) =>
   action({
     label,

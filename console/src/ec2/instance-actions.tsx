@@ -56,10 +56,10 @@ function stateActions(all: Instance[]): Action[] {
       initial: { skip: false },
       fields: (form) => (
         <>
-          This shuts down {names}. Volumes stay. A public address changes, unless it is an Elastic IP address.
+          This shuts down {names}. Volumes are kept. A public address changes, unless it is an Elastic IP address.
           <CheckField
             label="Skip OS shutdown"
-            description="Cuts the power. The guest loses what it has not written yet."
+            description="Powers off immediately. Data that is not yet flushed is lost."
             {...form.bind('skip')}
           />
         </>
@@ -79,7 +79,7 @@ function stateActions(all: Instance[]): Action[] {
       label: 'Reboot',
       needs: 'ec2:RebootInstances',
       disabled: unless('running'),
-      fields: () => `This reboots ${names}. Addresses and volumes stay.`,
+      fields: () => `This reboots ${names}. Addresses and volumes are kept.`,
       calls: () => ec2(RebootInstancesCommand, { InstanceIds }),
       done: `Rebooting: ${names}.`,
     }),
@@ -88,7 +88,7 @@ function stateActions(all: Instance[]): Action[] {
       needs: 'ec2:TerminateInstances',
       disabled: unless('pending', 'running', 'stopping', 'stopped'),
       destroys: all.flatMap((i) => [`instance ${title(i)}`, ...volumes(i, true)]),
-      fields: () => kept.length > 0 && `These stay: ${kept.join(', ')}.`,
+      fields: () => kept.length > 0 && `These are kept: ${kept.join(', ')}.`,
       calls: () => ec2(TerminateInstancesCommand, { InstanceIds }),
       done: `Terminating: ${names}.`,
     }),
@@ -195,7 +195,7 @@ const createImage = (i: Instance) =>
         <TextField label="Description" {...form.bind('description')} />
         <CheckField
           label="Reboot the instance"
-          description="Without a reboot, the image has the volumes as they would be after a power cut."
+          description="Without a reboot, the image is only crash-consistent, as after a power failure."
           {...form.bind('reboot')}
         />
       </>

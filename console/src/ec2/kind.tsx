@@ -32,7 +32,7 @@ interface Definition<T> {
   nameFilter?: string;
   id: (row: T) => string | undefined;
   name?: (row: T) => string | undefined;
-  /** What tells a resource from others among choices. */
+  /** The detail that distinguishes a resource in a dropdown list. */
   summary: (row: T) => (string | undefined)[];
   describe: (query: Query, ids?: string[]) => Call<Page<T>>;
 }
@@ -42,7 +42,7 @@ export function filters(where: Where): Filter[] | undefined {
   return all.length > 0 ? all : undefined;
 }
 
-/** A type of resource of EC2. All types are listed, filtered, chosen, linked and deleted in the same way. */
+/** A type of EC2 resource. All types are listed, filtered, chosen, linked and deleted in the same way. */
 export class Kind<T extends { Tags?: Tag[] | undefined }> {
   constructor(private readonly definition: Definition<T>) {}
 

@@ -87,7 +87,7 @@ export function KeyField({ data, set, undecided }: Props & { undecided?: boolean
   return (
     <SelectField
       label="Key pair"
-      description="Whoever has its private key can log in with SSH."
+      description="Anyone with its private key can log in with SSH."
       choices={keyPairs.map((keys) => [{ value: none, label: 'No key pair' }, ...keys.map((k) => k.KeyName ?? '')])}
       value={data.KeyName ?? (undecided ? '' : none)}
       onChange={(name) => set({ KeyName: name === none ? undefined : name })}
@@ -145,7 +145,7 @@ export function NetworkFields({ data, set }: Props) {
       />
       <GroupsField
         vpc={subnet?.VpcId}
-        description="An instance without any gets the default group of its VPC."
+        description="If you choose none, the default security group is used."
         value={Groups ?? []}
         onChange={(ids) => set(changePrimary(data, { Groups: unlessEmpty(ids) }))}
       />
@@ -263,7 +263,7 @@ export function AdvancedFields({ data, set, image }: Props) {
         description={
           text === undefined
             ? 'The template has binary user data. What you type replaces it.'
-            : 'A script or a cloud-config for the first boot. Whoever may describe the instance can read it.'
+            : 'A script or a cloud-config for the first boot. Anyone who can describe the instance can read it.'
         }
         placeholder="#!/bin/sh"
         rows={5}

@@ -149,7 +149,7 @@ function Wizard({ template }: { template?: LaunchTemplateVersion }) {
     if (loading || allSubnets.loading || groups.loading) throw new Error('Loading');
     const planned = launchCall({ data, count: Number(form.values.count), template, ssh });
     if (allSubnets.data && !vpc) throw new Error('Choose a subnet. The account has no default subnet.');
-    if (needsKey) throw new Error('Choose or create a key pair. Most images let nobody log in without one.');
+    if (needsKey) throw new Error('Choose or create a key pair. Most images require a key pair to log in.');
     return planned;
   });
 

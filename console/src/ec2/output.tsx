@@ -22,7 +22,7 @@ export function SystemLog({ id }: { id: string }) {
   // A reversed column begins scrolled to its end, and stays there while the log grows.
   const scrolling = { display: 'flex', flexDirection: 'column-reverse', maxHeight: '60vh', overflow: 'auto' } as const;
   return (
-    <Panel title="System log" description="The end of what the guest has written to its serial console.">
+    <Panel title="System log" description="The most recent serial console output of the instance.">
       <Stack>
         <Load call={call} refresh={5000}>
           {(text) =>
@@ -54,7 +54,7 @@ export function Screenshot({ instance: { InstanceId, State } }: { instance: Inst
   const call = ec2(GetConsoleScreenshotCommand, { InstanceId, WakeUp: true });
   const save = `${call.cli} --query ImageData --output text | base64 -d >screen.jpg`;
   return (
-    <Panel title="Screenshot" description="What the display of the guest shows. Reload takes a new picture.">
+    <Panel title="Screenshot" description="A screenshot of the instance display. Reload to take a new one.">
       <Stack>
         <Load call={call}>
           {({ ImageData }) => (

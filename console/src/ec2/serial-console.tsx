@@ -27,7 +27,7 @@ async function presign(id: string) {
 
 /**
  * Fails with the reason of a refusal. A browser hides the response to a WebSocket's handshake, so this repeats the
- * request without the handshake. The server then checks all but the way to the guest.
+ * request without the handshake. The server then checks everything except the connection to the guest.
  */
 const refusal = (url: string, otherwise: string) =>
   Call.of('', async (signal) => {
@@ -41,7 +41,7 @@ const refusal = (url: string, otherwise: string) =>
 
 const unreachable =
   'You may open this console, but the connection has failed. The instance may be simulated or have too many ' +
-  'sessions, its host may be down, or a proxy may not pass WebSockets on. "aureole console" prints the exact reason.';
+  'sessions, its host may be down, or a proxy may not forward WebSockets. "aureole console" prints the exact reason.';
 
 interface Status {
   phase: 'idle' | 'connecting' | 'open' | 'closed';
@@ -50,7 +50,7 @@ interface Status {
   error?: Error;
 }
 
-/** Keeps a terminal and its session until the component goes. */
+/** Keeps a terminal and its session until the component unmounts. */
 function useSession(id: string, otherwise: string) {
   const element = useRef<HTMLDivElement>(null);
   const [status, setStatus] = useState<Status>({ phase: 'idle' });
@@ -68,7 +68,7 @@ function useSession(id: string, otherwise: string) {
     const [{ openTerminal }, url, earlier] = await Promise.all([
       import('./terminal'),
       presign(id),
-      // The session does not need the right to read the log.
+      // The session does not need permission to read the log.
       own.terminal
         ? ''
         : consoleOutput(id)
@@ -121,7 +121,7 @@ export function SerialConsole({ instance: { InstanceId = '', ImageId } }: { inst
   const login = isTiny(image) ? 'Log in as root, without a password.' : 'To log in, a user needs a password.';
   const header = (
     <Header
-      description={`Press Enter for a prompt. ${login} Connecting ends any other session on this console.`}
+      description={`Press Enter for a prompt. ${login} Connecting closes any other session on this console.`}
       actions={
         <Button
           variant={open ? 'normal' : 'primary'}

@@ -26,7 +26,7 @@ import { images } from './launch-fields';
 import { EC2Tags, named } from './tags';
 
 const requestTypes = [
-  { value: 'one-time', description: 'Ends with its instance' },
+  { value: 'one-time', description: 'Closes when its instance terminates' },
   { value: 'persistent', description: 'Replaces a terminated instance' },
 ];
 
@@ -58,7 +58,7 @@ function RequestFields({ values, set, bind }: Form<typeof initial>) {
       <SelectField label="Key pair" choices={keyNames} {...bind('key')} />
       <SelectField
         label="Subnet"
-        description="Without a choice, the instances are in the default VPC and its default group."
+        description="By default, the instances are in the default VPC and its default group."
         choices={subnets.choices()}
         value={values.subnet}
         onChange={(subnet) => set({ subnet, groups: [] })}
@@ -94,7 +94,7 @@ const requestInstances = action({
 
 function cancelRequests(selected: SpotInstanceRequest[]) {
   const rows = selected.filter((request) => /^(open|active|disabled)$/.test(request.State ?? ''));
-  // An open request may name an instance that has ended long ago.
+  // An open request may name an instance that was terminated long ago.
   const InstanceIds = rows.filter((request) => request.State !== 'open').flatMap((request) => request.InstanceId ?? []);
   return ending('Cancel request', 'ec2:CancelSpotInstanceRequests', spotRequests.names(rows), (terminate) => [
     ec2(CancelSpotInstanceRequestsCommand, { SpotInstanceRequestIds: rows.map(spotRequests.id) }),

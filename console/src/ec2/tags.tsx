@@ -9,7 +9,7 @@ export const nameOf = (resource: { Tags?: Tag[] | undefined }) => resource.Tags?
 export const named = (ResourceType: ResourceType, name: string) =>
   name ? [{ ResourceType, Tags: [{ Key: 'Name', Value: name }] }] : undefined;
 
-/** Shows and edits the tags of any resource of EC2. */
+/** Shows and edits the tags of any EC2 resource. */
 export function EC2Tags({ id, tags }: { id: string; tags: Tag[] | undefined }) {
   const Resources = [id];
   return (

@@ -79,7 +79,7 @@ const deleteTemplates = (all: LaunchTemplate[]) =>
     needs: 'ec2:DeleteLaunchTemplate',
     disabled: all.length === 0,
     destroys: all.map((t) => `launch template ${t.LaunchTemplateName}, with all its versions`),
-    fields: () => 'Instances that were launched from a template stay.',
+    fields: () => 'Instances that were launched from a template are not affected.',
     calls: () => all.map(({ LaunchTemplateId }) => ec2(DeleteLaunchTemplateCommand, { LaunchTemplateId })),
     done: `Deleted: ${all.map((t) => t.LaunchTemplateName).join(', ')}.`,
     next: list,
@@ -154,7 +154,7 @@ export function Templates() {
       page
       title="Launch templates"
       filter="Find by name"
-      empty="There are no launch templates. A template keeps the settings of a launch for the next time."
+      empty="There are no launch templates. A launch template stores instance launch settings for reuse."
       rows={page}
       id={(t) => t.LaunchTemplateName ?? ''}
       href={(t) => `${list}/${t.LaunchTemplateId}`}

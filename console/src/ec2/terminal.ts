@@ -7,7 +7,7 @@ import '@xterm/xterm/css/xterm.css';
 /** The most bytes of output that wait to be shown. Further output is dropped. */
 const maxWaiting = 4 << 20;
 
-/** The server takes no longer message. */
+/** The largest message that the server accepts. */
 const maxMessage = 64 << 10;
 
 /** Shows a terminal in an element, beginning with some plain text. */

@@ -64,7 +64,7 @@ const remove = (rows: LoadBalancer[]) =>
     needs: 'elasticloadbalancing:DeleteLoadBalancer',
     name: (b) => b.LoadBalancerName,
     call: ({ LoadBalancerArn }) => elbv2(DeleteLoadBalancerCommand, { LoadBalancerArn }),
-    note: 'The listeners and their rules are deleted too. The target groups stay.',
+    note: 'The listeners and their rules are deleted too. Target groups are kept.',
     next: '/elb/balancers',
   });
 

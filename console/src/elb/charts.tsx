@@ -41,7 +41,7 @@ const network = {
   ],
 };
 
-/** Shows the charts of a balancer, or of one of its target groups. Both are given by their ARNs. */
+/** Shows the charts of a load balancer, or of one of its target groups. Both are given by their ARNs. */
 export function BalancerCharts({ balancer, group }: { balancer: string | undefined; group?: string | undefined }) {
   const LoadBalancer = dimensionOf(balancer);
   const { namespace, ofGroup, ofBalancer } = LoadBalancer.startsWith('app/') ? application : network;

@@ -83,7 +83,7 @@ const editSubnets = ({ LoadBalancerName, VPCId, Subnets: old = [] }: LoadBalance
       const detach = forMissing(old, ids, (Subnets) =>
         elb(DetachLoadBalancerFromSubnetsCommand, { LoadBalancerName, Subnets }),
       );
-      // A balancer never has two subnets in a zone, and never has none at all.
+      // A load balancer must always have at least one subnet, and at most one per zone.
       return old.some((id) => ids.includes(id)) ? changes(detach, attach) : changes(attach, detach);
     },
     done: 'The subnets are saved.',

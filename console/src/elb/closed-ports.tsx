@@ -45,7 +45,7 @@ interface Props {
   listeners: { Protocol?: string | undefined; Port?: number | undefined }[] | undefined;
 }
 
-/** Warns of each listener to which the balancer's security groups admit no client. */
+/** Warns about each listener whose port the load balancer's security groups do not open. */
 export function ClosedPorts({ balancer: { Scheme, SecurityGroups }, listeners }: Props) {
   const own = useCall(SecurityGroups?.length ? groups.all({ 'group-id': SecurityGroups }) : undefined).data;
   if (!own) return null;
@@ -60,7 +60,7 @@ export function ClosedPorts({ balancer: { Scheme, SecurityGroups }, listeners }:
           header={`The listener ${Protocol}:${Port} is not reachable`}
           action={<Actions actions={[openPort(own, closed, Port, internal)]} />}
         >
-          No security group of the load balancer admits clients to this port.
+          No security group of the load balancer allows inbound traffic on this port.
         </Alert>
       )
     );

@@ -6,7 +6,7 @@ import { type Binding, type Form, MultiselectField, SelectField, TextField } fro
 import { TagsPanel, tagCalls, toTags } from '../parts/tags';
 import { groups, instances, subnets, vpcs } from '../vpc/kinds';
 
-/** Milliseconds between two readings of states and health. */
+/** The polling interval for state and health, in milliseconds. */
 export const healthPeriod = 3000;
 
 export const isHTTP = (protocol = '') => protocol.startsWith('HTTP');
@@ -56,7 +56,7 @@ export const InstancesField = ({ vpc = '', ...binding }: Binding<string[]> & { v
   />
 );
 
-/** The fields of a new balancer of any type. */
+/** The fields of a new load balancer of any type. */
 export const BalancerFields = ({ form: { values, bind, set } }: { form: Form<NewBalancer> }) => (
   <>
     <Columns>
@@ -75,7 +75,7 @@ export const BalancerFields = ({ form: { values, bind, set } }: { form: Form<New
   </>
 );
 
-/** Shows and edits the tags of a resource of ELBv2. */
+/** Shows and edits the tags of an ELBv2 resource. */
 export function ELBTags({ arn = '' }: { arn: string | undefined }) {
   const ResourceArns = [arn];
   return (

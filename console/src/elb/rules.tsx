@@ -103,7 +103,7 @@ const put = (balancer: LoadBalancer, ListenerArn: string | undefined, old: Rule)
               {values.Field === 'http-header' && <TextField label="Header name" {...bind('header')} />}
               {takesRegexes(values.Field) && <SelectField label="Syntax" choices={syntaxes} {...bind('syntax')} />}
               <TextField
-                label="Values, one on each line"
+                label="Values, one per line"
                 placeholder={fieldOf(values.Field).example}
                 rows={values.text.split('\n').length}
                 {...bind('text')}
@@ -136,7 +136,7 @@ export function Rules({ balancer, listener }: { balancer: LoadBalancer; listener
   return (
     <ResourceTable
       title="Rules"
-      description="The first rule whose conditions all hold decides. Other requests get the default action."
+      description="The first rule whose conditions all match applies. Other requests get the default action."
       rows={rules}
       id={(rule) => `rule ${rule.Priority}`}
       columns={{

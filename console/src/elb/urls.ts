@@ -5,7 +5,7 @@ export const nameIn = (arn = '') => arn.split('/').at(-2) ?? '';
 
 export const lastPart = (arn = '') => arn.split('/').at(-1) ?? '';
 
-/** Returns what stands for a balancer or target group in CloudWatch: app/NAME/ID, or targetgroup/NAME/ID. */
+/** Returns the CloudWatch dimension of a load balancer or target group: app/NAME/ID, or targetgroup/NAME/ID. */
 export const dimensionOf = (arn = '') => arn.replace(/^.*:(loadbalancer\/)?/, '');
 
 export const classicURL = (name = '') => `/elb/classic/${encodeURIComponent(name)}`;

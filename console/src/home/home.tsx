@@ -15,7 +15,7 @@ import { ResourceTable } from '../parts/table';
 import { bucketTable, ownBuckets } from '../s3/own-buckets';
 import { type Quota, quotaLabel, type Usage, usage } from './usage';
 
-// These parts need large clients of the SDK, for which the rest of the page does not wait.
+// These parts need large SDK clients, for which the rest of the page does not wait.
 const Instances = lazy(() => import('./instances'), 'Instances');
 const ImpairedInstances = lazy(() => import('./instances'), 'ImpairedInstances');
 const Events = lazy(() => import('./events'), 'Events');
@@ -86,7 +86,7 @@ function Figures({ of }: { of: Usage }) {
 
 function Quotas({ quotas }: Usage) {
   const fullest = quotas.filter((quota) => share(quota) > 0).sort((a, b) => share(b) - share(a));
-  if (fullest.length === 0) return 'Nothing that has a limit is in use.';
+  if (fullest.length === 0) return 'No resources with a quota are in use.';
   return (
     <Columns width={180}>
       {fullest.slice(0, 4).map((quota) => (
@@ -134,7 +134,7 @@ function Attention({ of }: { of: Usage }) {
   );
 }
 
-/** Stands in for the figures, which most users with narrow policies may not read. */
+/** Replaces the usage metrics, which most users with narrow policies may not read. */
 function Welcome() {
   const buckets = useCall(ownBuckets()).data?.items;
   return (

@@ -22,7 +22,7 @@ export const usage = admin<Usage>('GET', '/usage');
 
 const labels: Record<string, string> = { bytes: 'Storage', 'record-bytes': 'Configuration data', vcpus: 'vCPUs' };
 
-/** Spells the name of a quota for a tenant: volume-bytes is "Volume storage". */
+/** Formats a quota name for a tenant: volume-bytes is "Volume storage". */
 export const quotaLabel = ({ name }: Quota) =>
   labels[name] ??
   name

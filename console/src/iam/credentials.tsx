@@ -70,7 +70,7 @@ const createAccessKey = (UserName: string) =>
     label: 'Create access key',
     needs: 'iam:CreateAccessKey',
     primary: true,
-    fields: () => `Whoever has the key can do all that ${UserName} may do. A user can have two keys.`,
+    fields: () => `Anyone with the key has all permissions of ${UserName}. A user can have two keys.`,
     calls: () => iam(CreateAccessKeyCommand, { UserName }),
     done: (out) => `The access key ${out.AccessKey?.AccessKeyId} is created.`,
     result: (out) => out.AccessKey && <NewAccessKey {...out.AccessKey} />,
@@ -113,7 +113,7 @@ export interface NewPassword {
   PasswordResetRequired: boolean;
 }
 
-/** Returns the policies that a password needs. Whoever must change the password and may not is locked out. */
+/** Returns the policies that a password needs. A user who must change it but lacks permission is locked out. */
 export const policiesFor = ({ Password, PasswordResetRequired }: NewPassword) =>
   Password && PasswordResetRequired ? ['arn:aws:iam::aws:policy/IAMUserChangePassword'] : [];
 

@@ -7,7 +7,7 @@ import { getSession } from '../session';
 /** The kinds of entities that hold policies. */
 export type Kind = 'user' | 'group' | 'role';
 
-/** Returns the ARN of a resource of IAM in the account of the session. */
+/** Returns the ARN of an IAM resource in the account of the session. */
 export const ownARN = (resource: string) => `arn:aws:iam::${getSession()?.account}:${resource}`;
 
 /** Returns the name that an ARN ends with. */

@@ -24,7 +24,7 @@ function ProviderFields({ form }: { form: Pick<Form<{ audiences: string; thumbpr
     <>
       <TextField
         label="Audiences"
-        description="The client IDs, one on each line."
+        description="The client IDs, one per line."
         rows={2}
         {...form.bind('audiences')}
       />
@@ -94,7 +94,7 @@ const deleteProviders = (arns: string[]) =>
     needs: 'iam:DeleteOpenIDConnectProvider',
     disabled: arns.length === 0,
     destroys: arns.map((arn) => `identity provider ${providerName(arn)}`),
-    fields: () => 'Roles that trust a deleted provider remain, but its tokens no longer get them.',
+    fields: () => 'Roles that trust a deleted provider remain, but its tokens cannot assume them.',
     calls: () => arns.map((arn) => iam(DeleteOpenIDConnectProviderCommand, { OpenIDConnectProviderArn: arn })),
     done: `Deleted: ${arns.map(providerName).join(', ')}.`,
     next: '/iam/providers',
@@ -105,7 +105,7 @@ export function Providers() {
     <ResourceTable
       page
       title="Identity providers"
-      description="People and programs with a token of an OpenID Connect provider can assume the roles that trust it."
+      description="Callers with a token from an OpenID Connect provider can assume the roles that trust it."
       rows={providers}
       id={providerName}
       href={providerURL}

@@ -8,7 +8,7 @@ import { entityURL, policyURL, providerName, providerURL } from './names';
 
 const maxHits = 25;
 
-/** Lists users or roles with their tags, which only this call has. Who may not make it gets the plain listing. */
+/** Lists users or roles with their tags, which only this call has. Users who are denied it get the plain listing. */
 function withTags<T>(plain: Call<T[]>, detailed: Call<T[]>) {
   const send = (signal: AbortSignal) =>
     detailed.run(signal).catch((error) => (isDenied(error) ? plain.run(signal) : Promise.reject(error)));

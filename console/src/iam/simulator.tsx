@@ -142,14 +142,14 @@ export function Simulator() {
               <TextField label="Actions" placeholder="s3:GetObject s3:PutObject" {...form.bind('actions')} />
               <TextField
                 label="Resources"
-                description="One ARN on each line. Without any, the resource is *."
+                description="One ARN per line. Without any, the resource is *."
                 placeholder="arn:aws:s3:::bucket/key"
                 rows={2}
                 {...form.bind('resources')}
               />
               <TextField
                 label="Context"
-                description="One condition key on each line. Repeat a key to give it several values."
+                description="One condition key per line. Repeat a key to give it several values."
                 placeholder="aws:SourceIp=192.0.2.7"
                 rows={2}
                 {...form.bind('context')}

@@ -10,7 +10,7 @@ interface Props {
   untag: (TagKeys: string[]) => Call<unknown>;
 }
 
-/** Shows and edits the tags of a resource of IAM. */
+/** Shows and edits the tags of an IAM resource. */
 export function IAMTags({ needs, tags, tag, untag }: Props) {
   return <TagsPanel needs={needs} tags={toTags(tags)} save={tagCalls(tag, untag)} />;
 }

@@ -16,7 +16,7 @@ const presets = [
   {
     value: 'provider',
     label: 'An identity provider',
-    description: 'People and programs with an OpenID Connect token.',
+    description: 'Users and applications with an OpenID Connect token.',
   },
   { value: 'custom', label: 'A custom trust policy' },
 ];
@@ -99,7 +99,7 @@ export function TrustFields({ form }: { form: Form<Trust> }) {
           <SelectField label="Audience" choices={provider ? audiencesOf(provider) : []} {...form.bind('audience')} />
           <TextField
             label="Subject"
-            description="A pattern for the claim sub. With * alone, everybody whom the provider knows gets the role."
+            description="A pattern for the sub claim. With * alone, every user of the provider can assume the role."
             {...form.bind('subject')}
           />
         </>

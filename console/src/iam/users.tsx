@@ -45,7 +45,7 @@ const createUser = action({
         choices={policyChoices}
         {...form.bind('arns')}
       />
-      <PasswordFields form={form} description="Leave it empty for a user that only programs use." />
+      <PasswordFields form={form} description="Leave it empty for programmatic access only." />
     </>
   ),
   calls: ({ UserName, groups, arns, ...login }): Call<unknown>[] => {
@@ -104,7 +104,7 @@ export function Users() {
     <ResourceTable
       page
       title="Users"
-      description="A user is a person or a program with credentials of its own."
+      description="A user is a person or an application with its own credentials."
       rows={users}
       id={(user) => user.UserName ?? ''}
       href={(user) => entityURL('user', user.UserName)}

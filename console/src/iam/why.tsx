@@ -111,7 +111,7 @@ function inUsualOrder(statement: object) {
 
 function verdict({ decision, policyType, action, message, otherAccount }: Denial): [header: string, text: string] {
   if (decision === 'explicitDeny') {
-    return [`A statement denies ${action}`, 'A Deny wins over every Allow. Only a change of the statement can help.'];
+    return [`A statement denies ${action}`, 'An explicit Deny overrides every Allow. Edit it to permit this.'];
   }
   if (decision === 'implicitDeny') {
     return [`No ${policyType} allows ${action}`, 'A request is denied unless a statement allows it.'];
@@ -144,7 +144,7 @@ function Explanation({ denial }: { denial: Denial }) {
       </Panel>
       <Statements title="Deciding statement" of={denying.slice(0, 1)} denial={denial} />
       {denial.decision === 'implicitDeny' && denial.policyType !== 'resource-based policy' && (
-        <Panel title="Missing statement" description={`If the request is wanted, the ${denial.policyType} needs this.`}>
+        <Panel title="Missing statement" description={`To allow the request, add this to the ${denial.policyType}.`}>
           <PolicyDocument document={JSON.stringify({ Effect: 'Allow', Action: action, Resource: resource }, null, 2)} />
         </Panel>
       )}
@@ -166,7 +166,7 @@ function AskAdministrator() {
       <Alert header="An administrator can tell you why">
         <Stack>
           Only those with the permission aureole:GetDenial see the policies that decided. Give this link to an
-          administrator of your account soon: the server remembers only its latest refusals.
+          administrator of your account soon: the server remembers only recent denials.
           <Code name="link" text={location.href} />
         </Stack>
       </Alert>

@@ -32,7 +32,7 @@ const createAccount = action({
   next: ({ account }) => `/operator/accounts/${account}`,
   result: ({ accessKey, secretKey }) => (
     <Stack>
-      Give the access key of its root to the owner of the account. The secret is not shown again.
+      Give this root user access key to the account owner. The secret is not shown again.
       <Code
         name="access key"
         text={`AWS_ENDPOINT_URL=${settings.endpoint}\nAWS_ACCESS_KEY_ID=${accessKey}\nAWS_SECRET_ACCESS_KEY=${secretKey}`}
@@ -51,7 +51,7 @@ const setClosed = (selected: Account[], closed: boolean) =>
       `The keys and sessions of ${selected.map(({ id, name }) => `${name} (${id})`).join(', ')} ` +
       (closed
         ? 'are refused at once. Instances, load balancers and public objects stop. Nothing is deleted.'
-        : 'work again, and what closing has stopped starts again.'),
+        : 'work again, and the suspended resources are restarted.'),
     calls: () =>
       selected.map(({ id }) =>
         command(['admin', 'account', closed ? 'close' : 'reopen', id], 'PUT', `/accounts/${id}/closed`, closed),

@@ -8,7 +8,7 @@ import { settings } from '../settings';
 export const live = 3000;
 
 /**
- * Returns a call with the command of aureole that does the same. The command names the endpoint, since a data directory
+ * Returns a call with the aureole command that does the same. The command names the endpoint, since a data directory
  * of the user's machine would otherwise be preferred. Words that are false are left out.
  */
 export function command<T>(words: (string | number | boolean)[], method: string, path: string, input?: unknown) {
@@ -39,7 +39,7 @@ export interface Device extends Space {
   weight: number;
   state: string;
   health: string;
-  /** The replicas of partitions that the ring gives to the device. */
+  /** The replicas of partitions that the ring assigns to the device. */
   partitions: number;
   blobs: number;
   bytes: number;
@@ -63,7 +63,7 @@ export interface Compute {
 export interface Redundancy {
   code?: string;
   coding: string;
-  /** The failure domains whose loss all data survives; -1 if bodies cannot be read, missing until they are counted. */
+  /** The failure domains whose loss all data survives; -1 if data is unreadable, missing until it is counted. */
   tolerates?: number;
   store: number;
   keys: number;
@@ -155,7 +155,7 @@ export interface Host {
 }
 
 export interface Cluster {
-  /** Null for a server that is alone. */
+  /** Null for a standalone server. */
   members: ClusterNode[] | null;
   hosts?: Host[];
   problems?: Problem[];

@@ -134,7 +134,7 @@ function ChartPanel({ title, charts, sources }: { title: string; charts: Spec[];
 function outlookOf({ outlook, full = '', hours, devices }: Forecast) {
   switch (outlook) {
     case 'unknown':
-      return devices ? `Not known yet: a forecast needs 24 hours of history, and has ${hours}.` : 'No disk works.';
+      return devices ? `Not known yet: a forecast needs 24 hours of history, and has ${hours}.` : 'No disk is healthy.';
     case 'steady':
       return 'Not at this rate: the disks are not filling.';
     case 'distant':

@@ -71,7 +71,7 @@ function deviceActions(selected: Device[]) {
     ),
     calls: ({ text }) => {
       const weight = weightOf(text);
-      if (weight === undefined) throw new Error('A weight is a number from 0.');
+      if (weight === undefined) throw new Error('The weight must be 0 or greater.');
       return command(['ring', 'weight', id, weight], 'POST', `/ring/devices/${id}/weight`, { weight });
     },
     done: `The weight of device ${id} is changed.`,

@@ -67,7 +67,7 @@ const promote = (member: string, enabled: boolean) =>
     'Promote',
     enabled,
     { verb: 'promote', member },
-    `Node ${member} gets its share of the work again.`,
+    `Node ${member} returns to normal service.`,
     'is promoted',
   );
 
@@ -87,7 +87,7 @@ function cordonAndDrain(host: Host | undefined) {
       !!host && !host.draining,
       { verb: 'drain', member, instancesOnly: true },
       `The instances and volumes of node ${member} move to other hosts, as before a reboot.`,
-      'gives up its instances',
+      'is draining its instances',
     ),
   ];
 }

@@ -82,7 +82,7 @@ function Drain({ node, host }: { node: ClusterNode; host: Host | undefined }) {
           {empty && devices && <b>The node is empty, and can be removed.</b>}
         </Stack>
       ) : (
-        'The node does not respond, so what it still has is not known.'
+        'The node does not respond, so its remaining data is unknown.'
       )}
     </Panel>
   );

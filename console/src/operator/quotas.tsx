@@ -10,7 +10,7 @@ const unlimited = -1;
 const units = ['', 'KiB', 'MiB', 'GiB', 'TiB'];
 const isSize = (name: string) => name.endsWith('bytes');
 
-/** Spells a limit exactly, as the command takes it. */
+/** Formats a limit exactly, as the command takes it. */
 function limitText(name: string, limit: number) {
   if (limit === unlimited) return 'unlimited';
   const power = isSize(name) && limit > 0 ? units.findLastIndex((_, i) => limit % 1024 ** i === 0) : 0;

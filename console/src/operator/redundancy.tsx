@@ -7,7 +7,7 @@ import { Load, useCall } from '../parts/load';
 import { Panel, Properties, Stack } from '../parts/page';
 import { command, type Redundancy, status } from './api';
 
-/** Says that a change converts all large bodies, if it does. */
+/** Says that a change converts all large objects, if it does. */
 export const conversion = (to: string | undefined) =>
   to ? `All objects of 512 KiB or more are converted to ${to}, which changes the space that they take.` : '';
 

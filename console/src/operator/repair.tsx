@@ -25,12 +25,12 @@ interface Task {
 
 const descriptions: Record<string, [title: string, effect: string]> = {
   scrub: ['Scrub', 'Verifies every replica, repairs corruption (bit rot), and lists objects with missing data.'],
-  compact: ['Compaction', 'Returns the space of deleted objects to the file system.'],
-  gc: ['Garbage collection', 'Removes what deleted objects and broken uploads have left behind.'],
-  lifecycle: ['Lifecycle', 'Carries out the lifecycle rules of all buckets, which may delete objects.'],
+  compact: ['Compaction', 'Releases the space of deleted objects to the file system.'],
+  gc: ['Garbage collection', 'Removes unreferenced data left by deletions and failed uploads.'],
+  lifecycle: ['Lifecycle', 'Applies the lifecycle rules of all buckets, which may delete objects.'],
 };
 
-/** The counts of a scrub that mean harm which it could not repair. */
+/** The scrub counters that indicate unrepaired corruption. */
 const harmful = ['storeDamaged', 'unrepairable', 'unreadable', 'shardsDiffering', 'bodiesLost', 'bodiesUnreachable'];
 
 const labels: Record<string, string> = {
@@ -52,14 +52,14 @@ function Outcome({ task: { running, progress, ended, error, result } }: { task: 
   if (progress !== undefined) return <ProgressBar label="Partitions verified" value={100 * progress} />;
   if (running) return <StatusIndicator type="in-progress">Running</StatusIndicator>;
   if (error) return <StatusIndicator type="error">{`Failed on ${time(ended)}: ${error}`}</StatusIndicator>;
-  if (!result) return 'Nobody has run it since this node started.';
+  if (!result) return 'Not run manually since this node started.';
   const counts = Object.entries(result.counts ?? {}).filter(([name, n]) => n > 0 || !harmful.includes(name));
   const harm = counts.some(([name]) => harmful.includes(name));
   return (
     <Stack>
       <StatusIndicator type={harm ? 'error' : 'success'}>
         Ended on {time(ended)}, after {duration(Math.ceil(result.seconds))}
-        {harm && ', and found damage that remains'}
+        {harm && ', and found unrepaired corruption'}
       </StatusIndicator>
       <Properties
         of={Object.fromEntries(counts.map(([name, n]) => [labelOf(name), /bytes$/i.test(name) ? bytes(n) : count(n)]))}
@@ -108,7 +108,7 @@ function Replicas() {
           <RedundancyPanel of={redundancy} />
           <Panel
             title="Replicas"
-            description="After a failure or a change of the ring, blobs go to their devices. Fragments count too."
+            description="After a failure or a ring change, blobs are rebalanced. The counts include fragments."
           >
             <Stack>
               <Remaining label="Partition replicas to assign" left={pendingMoves} />

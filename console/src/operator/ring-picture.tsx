@@ -98,7 +98,7 @@ export function RingPicture({ ring, state }: { ring: Ring; state: Cluster | unde
         <text y={16}>partitions with</text>
         <text y={34}>{some(ring.width, 'replica')} each</text>
       </svg>
-      <ul aria-label="Shares of the replicas" style={{ listStyle: 'none', margin: 0, padding: 0, lineHeight: 2 }}>
+      <ul aria-label="Replica distribution" style={{ listStyle: 'none', margin: 0, padding: 0, lineHeight: 2 }}>
         {nodes.flatMap((node) =>
           node.arcs.map(({ device, size, color }) => (
             <li key={device.id}>

@@ -7,7 +7,7 @@ import { some } from './gauges';
 import { RingPicture } from './ring-picture';
 
 export function RingPage() {
-  // Without the right to see the nodes, the picture has only devices.
+  // Without permission to see the nodes, the picture has only devices.
   const { data: state } = useCall(cluster, live);
   return (
     <Page title="Ring and devices" description={<code>{ring.cli}</code>}>
@@ -16,7 +16,7 @@ export function RingPage() {
           <>
             <Panel
               title="Ring"
-              description="Data is stored in blobs of a few MiB. Each belongs to a partition, whose replicas the ring gives to devices."
+              description="Data is stored in blobs of a few MiB. Each belongs to a partition, whose replicas the ring assigns to devices."
             >
               <Stack>
                 <RingPicture ring={r} state={state} />

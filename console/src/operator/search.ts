@@ -3,7 +3,7 @@ import { usage } from '../home/usage';
 import type { Hit, Search } from '../section';
 import { accounts, cluster, nodeURL } from './api';
 
-/** Makes a call only in the operator's account, so that the searches of tenants leave no refusals in the audit. */
+/** Makes a call only in the operator's account, so that tenants' searches leave no denials in the audit log. */
 const ifOperator = (call: Call<Hit[]>) =>
   usage
     .optional('AccessDeniedException')

@@ -13,7 +13,7 @@ const lifetimes = [
   { value: '1440', label: '1 day' },
 ];
 
-/** Makes a join token. A server that is alone must be told where to listen for nodes. */
+/** Makes a join token. A standalone server must be told where to listen for nodes. */
 export const addNode = (alone: boolean) =>
   action({
     label: 'Add node',
@@ -42,7 +42,7 @@ export const addNode = (alone: boolean) =>
         '/cluster/tokens',
         { valid: Number(minutes) * 60e9, address },
       ),
-    done: 'The token is made. The node appears here when it has joined.',
+    done: 'The token is created. The node appears here when it has joined.',
     result: ({ token, address }) => (
       <Stack>
         <div>Run this with an empty data directory, on a machine that reaches {address}:</div>

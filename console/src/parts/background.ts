@@ -3,7 +3,7 @@ import { type ReactNode, useSyncExternalStore } from 'react';
 const listeners = new Set<() => void>();
 let shown: ReactNode;
 
-/** Shows the progress of work that goes on while the user moves between pages, above every page. */
+/** Shows the progress of work that continues while the user moves between pages, above every page. */
 export function showBackgroundWork(progress: ReactNode) {
   shown = progress;
   for (const listener of listeners) listener();

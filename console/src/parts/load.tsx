@@ -39,7 +39,7 @@ export function useCall<T>(call: Call<T> | undefined, refresh: Refresh<T> = 0) {
 export function useReloadAll() {
   const { mutate } = useSWRConfig();
   const key = getSession()?.accessKeyId;
-  // The cache goes with its session, which an action may have ended.
+  // The cache is discarded with its session, and an action may have signed out.
   return () => void (key === getSession()?.accessKeyId && mutate(() => true));
 }
 

@@ -73,7 +73,7 @@ function arnFault(arn: string, kind: PolicyKind) {
   if (service === '' || (rest.length === 0 && !/^[^/*]*\*/.test(pattern))) {
     return 'An ARN has the form arn:aws:SERVICE:REGION:ACCOUNT:RESOURCE.';
   }
-  if (service === 'iam' && literal(region)) return 'An ARN of IAM has no region.';
+  if (service === 'iam' && literal(region)) return 'An IAM ARN has no region.';
   const bucket = service === 's3' && !/^([*?]|accesspoint|access-grants|async-request|job|storage-lens)/.test(resource);
   if (bucket && rest.length > 0 && (literal(region) || literal(account))) {
     return 'The ARN of a bucket has no region and no account: arn:aws:s3:::BUCKET.';
@@ -83,7 +83,7 @@ function arnFault(arn: string, kind: PolicyKind) {
   const [start = '', wild] = resource.split('*');
   const known = (path: string) => start.startsWith(path) || (wild !== undefined && path.startsWith(start));
   if (service === 'iam' && rest.length > 0 && start !== 'root' && !iamPaths.some(known)) {
-    return `A resource of IAM is root, or begins with one of ${iamPaths.join(', ')}.`;
+    return `An IAM resource is root, or begins with one of ${iamPaths.join(', ')}.`;
   }
   return undefined;
 }
@@ -229,7 +229,7 @@ class Checker {
 
   private action(node: Node) {
     if (this.kind === 'trust' && !/^sts:/i.test(node.text)) {
-      this.report(node, 'A trust policy has only actions of STS, such as "sts:AssumeRole".');
+      this.report(node, 'A trust policy has only STS actions, such as "sts:AssumeRole".');
     } else if (!/^(\*|[A-Za-z0-9-]+:[A-Za-z0-9*?]+)$/.test(node.text)) {
       const takenByIAM = this.kind !== 'resource' && /^(\*|[A-Za-z0-9.-]+):[^:]*$/.test(node.text);
       this.report(node, 'An action has the form service:Action, such as "s3:GetObject".', !takenByIAM);

@@ -64,7 +64,7 @@ const edit = (zone: string, old?: ResourceRecordSet) =>
           </>
         ) : (
           <>
-            <TextField label="Values" description="One on each line." rows={3} {...form.bind('values')} />
+            <TextField label="Values" description="One per line." rows={3} {...form.bind('values')} />
             <TextField label="TTL (seconds)" {...form.bind('ttl')} />
           </>
         )}

@@ -40,7 +40,7 @@ export function createBucketUser(
   actions: string,
 ): Call<unknown>[] {
   // The name may come from a link, and must not become a pattern.
-  if (!/^[\w.-]+$/.test(bucket)) throw new Error(`"${bucket}" is not the name of a bucket.`);
+  if (!/^[\w.-]+$/.test(bucket)) throw new Error(`"${bucket}" is not a valid bucket name.`);
   const Action = actions.split(/\s+/).map((name) => `s3:${name}`);
   const Resource = [`arn:aws:s3:::${bucket}`, `arn:aws:s3:::${bucket}/*`];
   const PolicyDocument = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', Action, Resource }] });

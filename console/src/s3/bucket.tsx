@@ -31,7 +31,7 @@ export function Bucket() {
   return (
     <Page
       title={name}
-      // The line is kept free, so that the tabs do not move when the figures arrive.
+      // The line is kept free, so that the tabs do not move when the metrics arrive.
       description={held?.objects === undefined ? '\u00a0' : `${count(held.objects, 'object')}, ${bytes(held.bytes)}`}
       actions={[createBucketKey(name), emptyBucket(name), deleteBuckets([name])]}
     >

@@ -40,7 +40,7 @@ export const createBucket = action({
         onChange={(versioning) => form.set({ versioning, lock: versioning && form.values.lock })}
       />
       <CheckField
-        label="Object lock"
+        label="Object Lock"
         description="Lets you protect versions from deletion. It needs versioning, and cannot be turned off."
         value={form.values.lock}
         onChange={(lock) => form.set({ lock, versioning: lock || form.values.versioning })}

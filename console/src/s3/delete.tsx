@@ -98,7 +98,7 @@ const bypassField = {
   description: 'Also deletes versions that are retained in governance mode. Needs s3:BypassGovernanceRetention.',
 };
 
-/** Deletes objects and directories of one bucket. With `versions`, it deletes versions for good. */
+/** Deletes objects and directories of one bucket. With `versions`, it deletes versions permanently. */
 export const deleteObjects = (entries: Entry[], versions: boolean, next?: string) =>
   action({
     label: versions ? 'Delete permanently' : 'Delete',

@@ -37,7 +37,7 @@ export const listBuckets = (prefix: string, MaxBuckets: number, ContinuationToke
 
 /** Reads buckets with their sizes. If that fails, as under a policy that denies all but S3, it asks S3 for the names. */
 export function visibleBuckets(prefix: string, token?: string): Call<Page<OwnBucket>> {
-  // The colon tells a token of S3 from the name of a bucket.
+  // The colon distinguishes an S3 continuation token from a bucket name.
   const names = listBuckets(prefix, pageSize, token?.slice(1)).map(({ items, next }) => ({
     items: items.map(({ Name = '', CreationDate }) => ({ name: Name, created: CreationDate })),
     next: next && `:${next}`,

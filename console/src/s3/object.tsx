@@ -98,7 +98,7 @@ export function ObjectPage({ object }: { object: Address }) {
       </Stack>
     ),
     Tags: <Tags object={object} />,
-    'Object lock': <ObjectLock object={object} />,
+    'Object Lock': <ObjectLock object={object} />,
     Versions: versions,
   };
   return (

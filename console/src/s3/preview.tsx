@@ -74,7 +74,7 @@ function Text({ text, cut, html }: { text: string; cut: boolean; html: boolean }
 }
 
 function Media({ kind, url }: { kind: string; url: string }) {
-  // The URL is signed again at every reload, which must not restart a film.
+  // The URL is signed again at every reload, which must not restart a video.
   const [src] = useState(url);
   const [failed, setFailed] = useState(false);
   const common = { src, onError: () => setFailed(true), style: { maxWidth: '100%', maxHeight: '70vh' } };

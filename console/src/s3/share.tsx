@@ -49,7 +49,7 @@ const durations = [
 
 function sessionNote() {
   const end = time(getSession()?.expiration);
-  return `The link is signed with your session's keys, and ends with them${end ? ` on ${end}` : ''} at the latest.`;
+  return `The link is signed with your session's keys, and expires with them${end ? ` on ${end}` : ''} at the latest.`;
 }
 
 function endOf(seconds: number) {
@@ -80,7 +80,7 @@ export function share(object: Address | undefined) {
     done: '',
     result: (link, { seconds }) => (
       <Stack>
-        Whoever has this link can read the object until {time(endOf(Number(seconds)))}.
+        Anyone with this link can read the object until {time(endOf(Number(seconds)))}.
         <Code name="link" text={link} />
       </Stack>
     ),

@@ -98,7 +98,7 @@ const editPolicy = (of: Of, ResourcePolicy = '') =>
     fields: (form) => (
       <PolicyField
         label="Policy"
-        description="An empty text removes the policy."
+        description="Leave empty to remove the policy."
         kind="resource"
         {...form.bind('ResourcePolicy')}
       />

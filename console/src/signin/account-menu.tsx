@@ -50,7 +50,7 @@ const switchRole = (base: Session) =>
     done: 'The role is switched.',
   });
 
-/** The change ends the sessions of the old password, so it signs in again in the same request. */
+/** The change revokes the sessions of the old password, so it signs in again in the same request. */
 const changePassword = ({ account, arn }: Session) =>
   action({
     label: 'Change password',
@@ -81,7 +81,7 @@ export function signOut(base: Session) {
   post('sign-out', {}, base).catch((error) => {
     if (/^(UnrecognizedClient|ExpiredToken)/.test(error.name)) return;
     const end = new Date(base.expiration ?? '').toLocaleString();
-    setNotice(`This browser has forgotten your session, but the server could not end it. It expires at ${end}.`);
+    setNotice(`You are signed out in this browser, but the server could not revoke the session. It expires at ${end}.`);
   });
 }
 

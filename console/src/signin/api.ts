@@ -19,7 +19,7 @@ export async function post<T>(name: string, input: object, keys?: Keys): Promise
     return fetch(settings.endpoint + path, { method: 'POST', headers, body, signal: AbortSignal.timeout(30_000) });
   };
   const response = await send(new Date());
-  // The second attempt corrects the clock of the browser.
+  // The second attempt corrects the browser's clock.
   const now = new Date(response.headers.get('Date') ?? Date.now());
   const skewed = keys && !response.ok && Math.abs(now.getTime() - Date.now()) > 60_000;
   return readJSON(skewed ? await send(now) : response);

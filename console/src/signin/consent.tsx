@@ -31,7 +31,7 @@ export function Consent() {
     return (
       <Card title="Copy this code to the AWS CLI">
         <Code name="authorization code" text={outcome.code} />
-        <Alert type="warning">Give the code to nobody: it lets the CLI act as you. It is valid for 5 minutes.</Alert>
+        <Alert type="warning">Do not share the code: it lets the CLI act as you. It is valid for 5 minutes.</Alert>
       </Card>
     );
   }

@@ -18,7 +18,7 @@ export function NewPassword({ form }: { form: Pick<Form<Values>, 'values' | 'set
         label="Confirm new password"
         value={repeated}
         onChange={(v) => form.set({ repeated: v })}
-        errorText={!newPassword.startsWith(repeated) && 'The two passwords differ.'}
+        errorText={!newPassword.startsWith(repeated) && 'The passwords do not match.'}
       />
     </>
   );

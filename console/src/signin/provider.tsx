@@ -58,7 +58,7 @@ export function FromProvider() {
     <Card title={identity ? 'Choose a role' : 'Sign in'}>
       {identity && (
         <SubmitForm label="Sign in" submit={() => signIn(identity, chosen)} disabled={!chosen}>
-          <Box>Several roles trust you.</Box>
+          <Box>You can assume several roles.</Box>
           <RadioGroup
             ariaLabel="Role"
             value={chosen}

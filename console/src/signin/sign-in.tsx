@@ -98,7 +98,7 @@ export function SignIn() {
   return (
     <Card title="Sign in">
       <Tabs
-        ariaLabel="Ways to sign in"
+        ariaLabel="Sign-in methods"
         i18nStrings={{ scrollLeftAriaLabel: 'Scroll left', scrollRightAriaLabel: 'Scroll right' }}
         activeTabId={way.value || 'password'}
         onChange={({ detail }) => way.onChange(detail.activeTabId)}
@@ -109,7 +109,7 @@ export function SignIn() {
         ]}
       />
       <Box color="text-body-secondary">
-        On the server, <Box variant="code">aureole sign-in</Box> prints a link that signs the root in.
+        On the server, <Box variant="code">aureole sign-in</Box> prints a link that signs in as root.
       </Box>
     </Card>
   );

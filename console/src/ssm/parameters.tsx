@@ -89,7 +89,7 @@ const editLabels = ({ Name, Version: ParameterVersion, Labels: old = [] }: Param
     label: 'Edit labels',
     needs: ['ssm:UnlabelParameterVersion', 'ssm:LabelParameterVersion'],
     initial: { text: old.join(' ') },
-    fields: (form) => <TextField label="Labels" description="With spaces between them." {...form.bind('text')} />,
+    fields: (form) => <TextField label="Labels" description="Separated by spaces." {...form.bind('text')} />,
     calls: ({ text }) => {
       const labels = text.split(/\s+/).filter(Boolean);
       return changes(

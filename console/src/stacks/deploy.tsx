@@ -50,7 +50,7 @@ export const deploy = (stack?: Stack, body = '') =>
         {!stack && <TextField label="Stack name" {...form.bind('name')} />}
         <TextField
           label="Template"
-          description="JSON or YAML. The next page shows the changes before anything is made."
+          description="JSON or YAML. The next page shows the changes before they are applied."
           rows={12}
           {...form.bind('body')}
         />

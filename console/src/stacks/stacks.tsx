@@ -103,7 +103,7 @@ function actions(stack: Stack) {
 const Drift = ({ StackName }: { StackName?: string }) => (
   <ResourceTable
     title="Drift"
-    description="A minus marks what the template says, and a plus what the resource has."
+    description="A minus marks the expected value, and a plus marks the actual value."
     rows={allPages((NextToken) =>
       cloudformation(DescribeStackResourceDriftsCommand, { StackName, NextToken }).map((out) => ({
         items: out.StackResourceDrifts ?? [],

@@ -84,13 +84,13 @@ const putEntry = (NetworkAclId: string, verb: 'Add' | 'Edit', entry: NetworkAclE
     fields: ({ values, set, bind }) => (
       <>
         {verb === 'Add' && (
-          <TextField label="Rule number" description="The lowest number that matches decides." {...bind('number')} />
+          <TextField label="Rule number" description="The lowest-numbered matching rule applies." {...bind('number')} />
         )}
         <SelectField label="Type" choices={types} value={values.type} onChange={(type) => set(ofType(type))} />
         {values.type in examples && <TextField label="Ports" placeholder={examples[values.type]} {...bind('ports')} />}
         <TextField
           label={entry.Egress ? 'Destination' : 'Source'}
-          description="A CIDR block of IPv4 or IPv6."
+          description="An IPv4 or IPv6 CIDR block."
           {...bind('block')}
         />
         <SelectField label="Action" choices={['allow', 'deny']} {...bind('RuleAction')} />

@@ -33,7 +33,7 @@ const associate = (address: Address | undefined) =>
     initial: { type: 'Instance', id: '' },
     fields: ({ values, set, bind }) => (
       <>
-        {address?.AssociationId && `The address leaves ${address.InstanceId ?? address.NetworkInterfaceId}.`}
+        {address?.AssociationId && `This disassociates it from ${address.InstanceId ?? address.NetworkInterfaceId}.`}
         <SelectField
           label="Resource type"
           choices={['Instance', 'Network interface']}
@@ -55,7 +55,7 @@ const associate = (address: Address | undefined) =>
     calls: ({ type, id }) =>
       ec2(AssociateAddressCommand, {
         AllocationId: address?.AllocationId,
-        [type === 'Instance' ? 'InstanceId' : 'NetworkInterfaceId']: required(id, 'Choose what gets the address.'),
+        [type === 'Instance' ? 'InstanceId' : 'NetworkInterfaceId']: required(id, 'Choose a resource to associate.'),
         AllowReassociation: !!address?.AssociationId,
       }),
     done: (_, { id }) => `The address ${address?.PublicIp} is associated with ${id}.`,
@@ -69,7 +69,7 @@ function actionsOf(rows: Address[]) {
       label: 'Disassociate',
       needs: 'ec2:DisassociateAddress',
       disabled: rows.length === 0 || rows.some((address) => !address.AssociationId),
-      fields: () => `Connections to ${list} end. The account keeps the address.`,
+      fields: () => `Connections to ${list} are dropped. The account keeps the address.`,
       calls: () => rows.map(({ AssociationId }) => ec2(DisassociateAddressCommand, { AssociationId })),
       done: `Disassociated: ${list}.`,
     }),

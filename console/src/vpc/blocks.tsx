@@ -46,7 +46,7 @@ export function VpcBlocks({ vpc }: { vpc: Vpc }) {
           needs: 'ec2:DisassociateVpcCidrBlock',
           disabled: rows.length === 0 || rows.some((a) => a.block === vpc.CidrBlock),
           destroys: rows.map((a) => `block ${a.block}`),
-          fields: () => 'A block can be removed when no subnet has a part of it.',
+          fields: () => 'A block can be removed when no subnet uses its addresses.',
           calls: () => rows.map((a) => ec2(DisassociateVpcCidrBlockCommand, { AssociationId: a.id })),
           done: `Removed: ${rows.map((a) => a.block).join(', ')}.`,
         }),
@@ -122,7 +122,7 @@ export function changeIPv6Block(subnet: Subnet) {
 
 const reservationTypes = [
   { value: 'prefix', description: 'For the prefixes of network interfaces' },
-  { value: 'explicit', description: 'For addresses that a request names' },
+  { value: 'explicit', description: 'For manually assigned addresses' },
 ];
 
 const reserve = (SubnetId: string) =>

@@ -49,7 +49,7 @@ export function EgressGateways() {
     <ResourceTable
       page
       title="Egress-only gateways"
-      description="An egress-only internet gateway lets IPv6 connections out of a VPC, and none in."
+      description="An egress-only internet gateway allows only outbound IPv6 connections from a VPC."
       rows={egressGateways.all()}
       id={egressGateways.id}
       href={egressGateways.href}

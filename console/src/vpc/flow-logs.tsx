@@ -102,7 +102,7 @@ const deleteLogs = (rows: FlowLog[]) =>
     'ec2:DeleteFlowLogs',
     rows,
     (id) => ec2(DeleteFlowLogsCommand, { FlowLogIds: [id] }).map((out) => throwFirst(out.Unsuccessful)),
-    'The files in the bucket stay.',
+    'Log files in the bucket are kept.',
   );
 
 function destination(log: FlowLog) {

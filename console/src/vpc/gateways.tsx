@@ -84,7 +84,7 @@ export function Gateways() {
     <ResourceTable
       page
       title="Internet gateways"
-      description="An internet gateway connects the public subnets of a VPC with the outside."
+      description="An internet gateway connects the public subnets of a VPC to the internet."
       rows={gateways.all()}
       id={gateways.id}
       href={gateways.href}

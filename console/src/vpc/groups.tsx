@@ -36,7 +36,7 @@ const createGroup = (vpc = '') =>
           <SelectField
             label="VPC"
             preselect
-            description="Without a choice, the group is in the default VPC."
+            description="By default, the group is in the default VPC."
             choices={vpcs.choices()}
             {...form.bind('vpc')}
           />
@@ -49,7 +49,7 @@ const createGroup = (vpc = '') =>
         Description: values.description || values.name,
         VpcId: values.vpc || undefined,
       }),
-    done: 'The security group is created. It lets nothing in until it has inbound rules.',
+    done: 'The security group is created. Add inbound rules to allow incoming traffic.',
     next: (out) => groups.url(out.GroupId),
   });
 
@@ -58,7 +58,7 @@ const deleteGroups = (rows: SecurityGroup[]) =>
     'ec2:DeleteSecurityGroup',
     rows,
     (GroupId) => ec2(DeleteSecurityGroupCommand, { GroupId }),
-    'A group can be deleted when no network interface has it and no rule of another group names it.',
+    'A group can be deleted when no network interface uses it and no other group references it.',
   );
 
 /** Says in a few words what rules allow: "SSH, TCP 8080". */
@@ -77,7 +77,7 @@ export function GroupTable({ vpc }: { vpc?: string }) {
     <ResourceTable
       page={!vpc}
       title="Security groups"
-      description="A security group is a firewall for instances. What no rule allows is dropped."
+      description="A security group is a firewall for instances. It drops traffic that no rule allows."
       rows={groups.pages(vpc ? { 'vpc-id': vpc } : {})}
       filter={groups.hint}
       id={groups.id}
@@ -127,7 +127,7 @@ function Rules({ group, egress }: { group: SecurityGroup; egress: boolean }) {
   return (
     <ResourceTable
       title={egress ? 'Outbound rules' : 'Inbound rules'}
-      description="Replies need no rule. Removing a rule does not end open connections."
+      description="Rules are stateful. Removing a rule does not close open connections."
       rows={rules}
       id={(rule) => rule.SecurityGroupRuleId ?? ''}
       columns={{

@@ -23,7 +23,7 @@ export const isPlugging = (nic: Attached) => !!nic.Attachment?.Status?.endsWith(
 
 function GroupsOfSubnet({ subnet, ...binding }: Binding<string[]> & { subnet: string }) {
   const vpc = useCall(subnets.one(subnet)).data?.VpcId;
-  return vpc && <GroupsField vpc={vpc} description="Without a choice, the default group applies." {...binding} />;
+  return vpc && <GroupsField vpc={vpc} description="If empty, the default security group applies." {...binding} />;
 }
 
 export const createInterface = action({
@@ -90,7 +90,7 @@ const attach = ({ nic = '', instance = '', zone = '', index = 1 }) =>
         InstanceId: required(values.instance, `Choose an instance in ${zone}.`),
         DeviceIndex: integer(required(values.index, 'Enter a device index.'), 'The device index'),
       }),
-    done: 'The interface is being attached. The guest has to configure the new card.',
+    done: 'The interface is being attached. The guest has to configure the new device.',
   });
 
 export const attachToInstance = (nic: NetworkInterface = {}) =>
@@ -110,10 +110,10 @@ export const detachInterface = ({ NetworkInterfaceId, Attachment }: Attached = {
     initial: { force: false },
     fields: (form) => (
       <>
-        The connections of {NetworkInterfaceId} end at once.
+        The connections of {NetworkInterfaceId} are dropped.
         <CheckField
           label="Force"
-          description="Do not wait for the guest to release the card."
+          description="Do not wait for the guest to release the device."
           {...form.bind('force')}
         />
       </>

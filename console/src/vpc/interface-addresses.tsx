@@ -54,7 +54,7 @@ const assign = ({ NetworkInterfaceId }: NetworkInterface) =>
       <>
         <SelectField
           label="Type"
-          description="A prefix is a /28 of IPv4 or a /80 of IPv6."
+          description="A prefix is a /28 for IPv4 or a /80 for IPv6."
           choices={Object.keys(members)}
           {...form.bind('type')}
         />

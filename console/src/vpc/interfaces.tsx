@@ -16,7 +16,7 @@ const deleteInterfaces = (rows: NetworkInterface[]) =>
     'ec2:DeleteNetworkInterface',
     rows,
     (NetworkInterfaceId) => ec2(DeleteNetworkInterfaceCommand, { NetworkInterfaceId }),
-    'A network interface can be deleted when no instance has it.',
+    'A network interface can be deleted when it is detached.',
   );
 
 const actionsOf = (rows: NetworkInterface[]) => [

@@ -179,7 +179,7 @@ export const natGateways = new Kind<NatGateway>({
     ),
 });
 
-/** The filter for the NAT gateways of a VPC that have not ended. */
+/** The filter for the NAT gateways of a VPC that are not deleted. */
 export const liveIn = (vpc: string) => ({ 'vpc-id': vpc, state: ['pending', 'available'] });
 
 export const egressGateways = new Kind<EgressOnlyInternetGateway>({

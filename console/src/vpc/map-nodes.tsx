@@ -14,7 +14,7 @@ import type { Step } from './steps';
 const maxInstances = 8;
 const maxRoutes = 6;
 
-/** The filter for instances that have not ended. */
+/** The filter for instances that are not terminated. */
 export const existing = { 'instance-state-name': ['pending', 'running', 'stopping', 'stopped', 'shutting-down'] };
 
 /** Reloads often while an instance changes its state. */

@@ -162,7 +162,7 @@ export function NatGateways() {
     <ResourceTable
       page
       title="NAT gateways"
-      description="A NAT gateway lets IPv4 connections out of private subnets, and none in."
+      description="A NAT gateway allows only outbound IPv4 connections from private subnets."
       rows={natGateways.pages()}
       filter={natGateways.hint}
       refresh={(rows) => (rows?.some(isChanging) ? 1000 : 0)}

@@ -39,7 +39,7 @@ export const createPeering = (vpc = '') =>
         ) : (
           <SelectField label="Accepter VPC" choices={vpcs.choices()} {...form.bind('peer')} />
         )}
-        The blocks of the two VPCs must not overlap.
+        The CIDR blocks of the two VPCs must not overlap.
       </>
     ),
     calls: (values) =>
@@ -132,7 +132,7 @@ export function Peerings() {
     <ResourceTable
       page
       title="Peering connections"
-      description="A peering connection joins two VPCs, also of different accounts."
+      description="A peering connection joins two VPCs, even in different accounts."
       rows={peerings.pages()}
       filter={peerings.hint}
       id={peerings.id}

@@ -131,7 +131,7 @@ const deleteLists = (rows: ManagedPrefixList[]) =>
     'ec2:DeleteManagedPrefixList',
     rows.filter(isOwn),
     (PrefixListId) => ec2(DeleteManagedPrefixListCommand, { PrefixListId }),
-    'A prefix list can be deleted when no rule or route names it.',
+    'A prefix list can be deleted when no rule or route uses it.',
   );
 
 function Entries({ list }: { list: ManagedPrefixList }) {

@@ -95,7 +95,7 @@ function Associations({ table, tables }: { table: RouteTable; tables: RouteTable
     fields: (form) => (
       <MultiselectField
         label="Subnets"
-        description="Each subnet leaves the route table that it has now."
+        description="This replaces the current route table association."
         choices={all.map((found) => found.filter((subnet) => !associationOf(subnet)).map(subnets.choice))}
         {...form.bind('ids')}
       />

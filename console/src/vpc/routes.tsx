@@ -50,7 +50,7 @@ const targets = {
   },
   EgressOnlyInternetGatewayId: {
     kind: egressGateways,
-    note: 'The destination must be a block of IPv6, such as ::/0.',
+    note: 'The destination must be an IPv6 CIDR block, such as ::/0.',
     choices: (vpc: string) => egressGatewaysOf(vpc).map((all) => all.map(egressGateways.choice)),
   },
   VpcPeeringConnectionId: {
@@ -146,7 +146,7 @@ export function Routes({ table, readOnly }: { table: RouteTable; readOnly?: bool
   return (
     <ResourceTable
       title="Routes"
-      description="The longest prefix decides. A blackhole drops packets, since its target is gone or not active. Local routes cannot be deleted, and an endpoint manages its own routes."
+      description="The longest prefix match wins. A blackhole drops packets, since its target is gone or not active. Local routes cannot be deleted, and an endpoint manages its own routes."
       rows={table.Routes ?? []}
       id={destinationOf}
       columns={{

@@ -21,7 +21,7 @@ const sensitive = ['SSH', 'RDP', 'PostgreSQL', 'MySQL', 'NFS', 'All TCP', 'All t
 /** Takes a CIDR block, a group or a prefix list, and suggests the usual blocks, the VPC's groups and the lists. */
 function PeerInput({ vpc, value, onChange }: Binding<string> & { vpc: string }) {
   const [typed, setTyped] = useState<string>();
-  // Without the right to list them there are fewer suggestions, and the field works all the same.
+  // Without permission to list them there are fewer suggestions, and the field works all the same.
   const own = useCall(typed === undefined ? undefined : vpcs.one(vpc)).data ?? {};
   const lists = useCall(typed === undefined ? undefined : prefixLists.choices()(typed)).data ?? [];
   const found = useCall(typed === undefined ? undefined : groups.choices({ 'vpc-id': vpc })(typed)).data ?? [];

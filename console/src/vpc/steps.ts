@@ -88,7 +88,7 @@ export function explain(e: Explanation) {
     case 'NO_POSSIBLE_DESTINATION':
       return `Nothing behind ${id} has the destination address.`;
     case 'NO_PATH':
-      return 'The routes lead in a circle, or past the destination.';
+      return 'The routes form a loop, or bypass the destination.';
     case 'PROTOCOL_RESTRICTION':
     case 'TARGET_PORT_RESTRICTION':
       return `${id} does not carry ${what}.`;
@@ -112,7 +112,7 @@ function describe({ AclRule: entry, SecurityGroupRule: rule, ...c }: PathCompone
   if (c.RouteTableRoute) return `${leads(c.RouteTableRoute)}.`;
   if (c.InboundHeader) return `Receives the packet ${between(c.InboundHeader)}.`;
   if (c.OutboundHeader) return `Sends the packet ${between(c.OutboundHeader)}.`;
-  return groups.hasId(c.Component?.Id) ? 'A reply needs no rule.' : 'Passes the packet on.';
+  return groups.hasId(c.Component?.Id) ? 'A reply needs no rule.' : 'Forwards the packet.';
 }
 
 function locate({ Component, AttachedTo, Subnet, Vpc }: PathComponent | Explanation) {

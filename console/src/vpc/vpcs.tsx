@@ -78,7 +78,7 @@ const deleteVpcs = (rows: Vpc[]) =>
     'ec2:DeleteVpc',
     rows,
     (VpcId) => ec2(DeleteVpcCommand, { VpcId }),
-    'First delete the subnets and what else was created in the VPC, and detach its internet gateway.',
+    'First delete the subnets and all other resources in the VPC, and detach its internet gateway.',
   );
 
 export function Vpcs() {
@@ -87,7 +87,7 @@ export function Vpcs() {
     <ResourceTable
       page
       title="VPCs"
-      description="A virtual private cloud is a network of its own for instances. Open a VPC to see its map."
+      description="A virtual private cloud is an isolated network for instances. Open a VPC to see its map."
       rows={vpcs.all()}
       id={vpcs.id}
       href={vpcs.href}

@@ -31,7 +31,7 @@ export function PublicAccessBlock({ Bucket }: { Bucket: string }) {
       title="Public access block"
       name="public access block"
       needs="s3:PutBucketPublicAccessBlock"
-      description="Keeps policies and access control lists (ACLs) from making the bucket public. A block of the account applies too."
+      description="Keeps policies and access control lists (ACLs) from making the bucket public. Account-level settings apply too."
       read={s3(GetPublicAccessBlockCommand, { Bucket })
         .optional('NoSuchPublicAccessBlockConfiguration')
         .map((out) => out?.PublicAccessBlockConfiguration)}
@@ -43,7 +43,7 @@ export function PublicAccessBlock({ Bucket }: { Bucket: string }) {
       show={(document) => (
         <Properties of={Object.fromEntries(blocks.map(([name, label]) => [label, yesNo(document[name])]))} />
       )}
-      absent="The bucket has no block of its own."
+      absent="The bucket has no public access block."
     />
   );
 }
@@ -73,7 +73,7 @@ export function Ownership({ Bucket }: { Bucket: string }) {
       title="Object ownership"
       name="ownership"
       needs="s3:PutBucketOwnershipControls"
-      description="Decides who owns the objects that other accounts write, and whether ACLs count."
+      description="Decides who owns the objects that other accounts write, and whether ACLs apply."
       read={readOwnership(Bucket)}
       write={(OwnershipControls) => s3(PutBucketOwnershipControlsCommand, { Bucket, OwnershipControls })}
       initial={{ Rules: [{ ObjectOwnership: 'BucketOwnerEnforced' }] }}

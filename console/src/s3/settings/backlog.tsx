@@ -79,7 +79,7 @@ export function BucketBacklog({ Bucket }: { Bucket: string }) {
     initial: { send: true },
     fields: (form) => (
       <CheckField
-        label="Send what the destinations lack"
+        label="Replicate missing versions"
         description="Otherwise the versions are only compared. Nothing is deleted."
         {...form.bind('send')}
       />

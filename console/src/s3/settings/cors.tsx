@@ -9,7 +9,7 @@ const fields = (rule: Draft<CORSRule>) => (
     <TextField label="Name" {...rule.at('ID').text()} />
     <LinesField
       label="Allowed origins"
-      description="One on each line. An origin may have one *."
+      description="One per line. An origin may have one *."
       placeholder="https://app.example"
       {...rule.at('AllowedOrigins').list()}
     />

@@ -51,7 +51,7 @@ export class Draft<T> implements Binding<T | undefined> {
   }
 }
 
-/** Edits a list of strings, one on each line. */
+/** Edits a list of strings, one per line. */
 export function LinesField({ value, onChange, ...field }: FieldProps<string[]> & { placeholder?: string }) {
   const [text, setText] = useState(value.join('\n'));
   const change = (typed: string) => {

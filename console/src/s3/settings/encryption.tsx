@@ -18,7 +18,7 @@ const methods = [
   {
     value: 'AES256',
     label: 'SSE-S3',
-    description: 'With a server-managed key. Whoever may read an object can decrypt it.',
+    description: 'With a server-managed key. Anyone who can read an object can decrypt it.',
   },
   {
     value: 'aws:kms',

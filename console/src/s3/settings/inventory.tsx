@@ -105,7 +105,7 @@ function edit(label: string, Bucket: string, old?: InventoryConfiguration) {
     ),
     calls: ({ scope, destination, prefix, chosen, allow, Format, Frequency, ...rest }): Call<unknown>[] => {
       if (!rest.Id || !destination) throw new Error('Enter a name, and choose a destination bucket.');
-      // The account keeps the reports from a stranger who takes the bucket's name after it was deleted.
+      // The account ID prevents delivery to another account that reuses a deleted bucket's name.
       const AccountId = allow ? getSession()?.account : to?.AccountId;
       const S3BucketDestination = { ...to, AccountId, Bucket: arn + destination, Prefix: prefix || undefined, Format };
       const InventoryConfiguration = {

@@ -100,7 +100,7 @@ function fields(rule: Draft<LifecycleRule>) {
       </Box>
       <TextField
         label="Expire after days"
-        description="Without versioning, an expired object is deleted for good. That applies to existing objects too."
+        description="Without versioning, expired objects are deleted permanently. That applies to existing objects too."
         placeholder={date && `On ${day(date)}`}
         {...days.number()}
       />

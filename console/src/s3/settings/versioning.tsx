@@ -54,7 +54,7 @@ function lockFields(document: Draft<ObjectLockConfiguration>) {
   );
   return (
     <>
-      <Alert>Object lock needs versioning. Afterwards, neither can be turned off.</Alert>
+      <Alert>Object Lock needs versioning. Afterwards, neither can be turned off.</Alert>
       <SelectField label="Default retention" choices={modes} {...mode.text()} />
       {Mode && (
         <>
@@ -75,7 +75,7 @@ function lockFields(document: Draft<ObjectLockConfiguration>) {
 export function ObjectLock({ Bucket }: { Bucket: string }) {
   return (
     <SettingPanel<ObjectLockConfiguration>
-      title="Object lock"
+      title="Object Lock"
       name="object lock"
       needs="s3:PutBucketObjectLockConfiguration"
       description="Protects versions from deletion for a period. The default retention applies to new versions."
@@ -97,7 +97,7 @@ export function ObjectLock({ Bucket }: { Bucket: string }) {
           />
         );
       }}
-      absent="Object lock is not enabled."
+      absent="Object Lock is not enabled."
     />
   );
 }

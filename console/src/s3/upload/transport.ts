@@ -72,7 +72,7 @@ export class Transport {
   private client?: S3Client;
   private session = getSession();
 
-  /** Runs f if the owner is still signed in: an upload never goes on as somebody else. */
+  /** Runs f if the owner is still signed in: an upload never continues as another user. */
   send<T>(owner: string | undefined, f: (client: S3Client) => Promise<T>) {
     const session = getSession();
     if (session?.arn !== owner) throw new Error('The upload has stopped because its session has ended.');

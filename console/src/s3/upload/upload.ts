@@ -12,7 +12,7 @@ import { partSize } from '../keys';
 import { crc32 } from './checksum';
 import { type Options, Transport } from './transport';
 
-/** The requests at a time. A browser has six connections, and pages need some too. */
+/** The maximum number of concurrent requests. A browser has six connections, and pages need some too. */
 const concurrency = 4;
 
 /** The seconds before each automatic retry of a request. */
@@ -58,7 +58,7 @@ function sleep(seconds: number, signal?: AbortSignal) {
 
 type Status = 'Waiting' | 'Uploading' | 'Canceling' | 'Completed' | 'Skipped' | 'Failed' | 'Canceled';
 
-/** The upload of one file. After a failure, `start` goes on with the parts that are missing. */
+/** The upload of one file. After a failure, `start` resumes with the parts that are missing. */
 export class Upload {
   status: Status = 'Waiting';
   error?: Error | undefined;
