@@ -119,7 +119,7 @@ const BalancersFields = ({ form: { bind } }: { form: Form<{ arns: string[]; clas
   </>
 );
 
-const permissions = 'The group will launch instances with your permissions, for as long as your user or role exists.';
+const permissions = 'You need permission to launch these instances. The group then uses its service-linked role.';
 
 export const createGroup = action({
   label: 'Create group',

@@ -55,7 +55,7 @@ const start = ({ AutoScalingGroupName, LaunchTemplate }: AutoScalingGroup) =>
         {LaunchTemplate && (
           <TextField
             label="Launch template version (optional)"
-            description="The group keeps this version if the refresh succeeds, and launches it with your permissions."
+            description="The group keeps this version if the refresh succeeds. You need permission to launch it."
             {...form.bind('Version')}
           />
         )}
