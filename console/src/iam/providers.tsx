@@ -22,12 +22,7 @@ import { IAMTags } from './tags';
 function ProviderFields({ form }: { form: Pick<Form<{ audiences: string; thumbprints: string }>, 'bind'> }) {
   return (
     <>
-      <TextField
-        label="Audiences"
-        description="The client IDs, one per line."
-        rows={2}
-        {...form.bind('audiences')}
-      />
+      <TextField label="Audiences" description="The client IDs, one per line." rows={2} {...form.bind('audiences')} />
       <TextField
         label="Thumbprints"
         description="Only if the server does not trust the provider's certificate: the SHA-1 of a certificate of its chain."
