@@ -43,7 +43,6 @@ mutant 'fragments are rebuilt in any order' storage/repair/plan.go 's/return p.t
 mutant 'a late connection is dropped' storage/peer/link.go 's/c.Release()/c.Close()/' storage/peer TestCallers
 mutant 'a listing is not current' storage/cluster/store.go 's/return s.current().View(/return s.Store.View(/' integration/cluster TestFaults '-faults.rounds 2'
 mutant 'bodies are not synced' storage/blob/group.go 's/s.grow.file.SyncData()/error(nil)/' integration/cluster TestFaults '-faults.power -faults.rounds 12'
-mutant 'a clock that was set back prolongs a lease' $r/lease.go 's/wall-monotonic > clockStep/false/' integration/cluster TestFaults \
-	'-faults.more -faults.only ^suspended.and -faults.rounds 9 -faults.reads 20 -faults.pause 1ms'
+mutant 'a clock that was set back prolongs a lease' $r/lease.go 's/wall-monotonic > clockStep/false/' $r TestLeaseDoesNotOutlast
 mutant 'a lost commit of a compute-only node is sent again' storage/kv/remote/store.go 's/err != nil && !refused/false \&\& !refused/' storage/kv/remote TestLostServerRepeatsNoCommitAndEndsViews
 exit $missed

@@ -90,7 +90,10 @@ const clockStep = 5 * time.Millisecond
 // case no time is left.
 func remaining(t time.Time) time.Duration {
 	now := time.Now()
-	monotonic, wall := t.Sub(now), t.Round(0).Sub(now)
+	return remainingByBothClocks(t.Sub(now), t.Round(0).Sub(now))
+}
+
+func remainingByBothClocks(monotonic, wall time.Duration) time.Duration {
 	if wall > monotonic && wall-monotonic > clockStep {
 		return 0
 	}
