@@ -88,10 +88,10 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 	for _, n := range h.mu.networks {
 		networks = append(networks, n)
 	}
-	testHost := h.mu.cluster != nil
+	clustered := h.mu.cluster != nil
 	h.mu.Unlock()
 	owned := map[string]bool{
-		publicOverlayName(h.cfg.Prefix): testHost, tunnelName(h.cfg.Prefix): testHost && h.cfg.TunnelKey != nil,
+		publicOverlayName(h.cfg.Prefix): clustered, tunnelName(h.cfg.Prefix): clustered && h.cfg.TunnelKey != nil,
 	}
 	for _, n := range networks {
 		n.mu.Lock()
@@ -140,7 +140,7 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 		}
 		left = append(left, Leftover{kind, a.Name})
 	}
-	if len(networks) == 0 && !testHost {
+	if len(networks) == 0 && !clustered {
 		existing, err := h.outside.Exists()
 		if err != nil {
 			return nil, err

@@ -33,14 +33,14 @@ func (st *Store) Compare(ctx context.Context, s kv.Shard) (map[string][]string, 
 	}
 	bySum := make(map[string][]string)
 	for _, server := range g.servers() {
-		testNode, d := string(server.ID), new(peer.Decoder)
-		if testNode == st.id {
+		node, d := string(server.ID), new(peer.Decoder)
+		if node == st.id {
 			d.Rest, d.Err = g.serveDigest(ctx, id)
 		} else {
-			d = g.call(ctx, testNode, g.request(opDigest).Uint(id[:]...))
+			d = g.call(ctx, node, g.request(opDigest).Uint(id[:]...))
 		}
 		if d.Err == nil {
-			bySum[string(d.Rest)] = append(bySum[string(d.Rest)], testNode)
+			bySum[string(d.Rest)] = append(bySum[string(d.Rest)], node)
 		}
 	}
 	return bySum, ctx.Err()
