@@ -78,7 +78,7 @@ func substring(e *env, _ string, args []value) (value, error) {
 		if !ok || n < 0 {
 			return nil, fail(codeArguments, "The length of SUBSTRING must be a non-negative integer")
 		}
-		if n < end && from < end-n {
+		if from < end-n { // cannot overflow, unlike from+n < end
 			end = from + n
 		}
 	}

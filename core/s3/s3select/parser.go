@@ -264,7 +264,7 @@ func hasPathOutside(x expr) bool {
 	case *in:
 		return hasPathOutside(x.x) || slices.ContainsFunc(x.list, hasPathOutside)
 	case *like:
-		return hasPathOutside(x.x) || hasPathOutside(x.pattern)
+		return hasPathOutside(x.x) || hasPathOutside(x.pattern) || hasPathOutside(x.escape)
 	case *cases:
 		for _, w := range x.whens {
 			if hasPathOutside(w.cond) || hasPathOutside(w.then) {

@@ -126,6 +126,8 @@ func TestStatements(t *testing.T) {
 		{doc, `{"t":"2000-01-01T00:00:00.5Z"}`, "select date_add(hour, 3506328, to_timestamp(t)) as h, " +
 			"date_add(minute, -210379680, to_timestamp(t)) as m from S3Object", // more than a time.Duration holds
 			`{"h":"2400-01-01T00:00:00.5Z","m":"1600-01-01T00:00:00.5Z"}`},
+		{doc, "{}", "select substring('abc', -3, 5), substring('abc', 2, 9223372036854775807) from S3Object",
+			`{"_1":"a","_2":"bc"}`},
 		{doc, "", "select count(*) from S3Object", `{"_1":0}`},
 	} {
 		got, err := run(tc.sql, tc.in, tc.data)
@@ -180,6 +182,7 @@ func TestInvalidQueriesReturnErrorCodes(t *testing.T) {
 		{doc, "{}", "select nothing(1) from S3Object", codeFunction},
 		{doc, "{}", "select lower() from S3Object", codeArguments},
 		{doc, "{}", "select sum(sum(x)) from S3Object", codeUnsupported},
+		{doc, "{}", "select 'a' like 'a' escape x, sum(x) from S3Object", codeUnsupported},
 		{doc, "{}", "select x, sum(x) from S3Object", codeUnsupported},
 		{doc, "{}", "select x from S3Object where sum(x) > 1", codeUnsupported},
 		{doc, "{}", "select x from S3Object limit x", codeToken},
