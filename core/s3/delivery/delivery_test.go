@@ -53,6 +53,22 @@ func open(t *testing.T) (*delivery.Targets, *delivery.Publisher, kv.Store) {
 	return ts, p, store
 }
 
+func TestTargetCanBeReplacedAtTheLimit(t *testing.T) {
+	ts, _, _ := open(t)
+	put := func(i int) error {
+		return ts.Put(ctx, delivery.Target{
+			Accounts: []string{account}, Name: fmt.Sprint("hook", i), Kind: delivery.Webhook, URL: "https://h.example/",
+		})
+	}
+	for i := range delivery.MaxTargets {
+		testutil.Must(t, put(i))
+	}
+	testutil.Must(t, put(0))
+	if err := put(delivery.MaxTargets); errs.KindOf(err) != errs.Limit {
+		t.Errorf("adding a target beyond the limit returned %v", err)
+	}
+}
+
 func TestTargetsAreStoredAndValidated(t *testing.T) {
 	ts, p, store := open(t)
 	secret := "very secret secret"

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -146,7 +147,8 @@ func (ts *Targets) Put(ctx context.Context, t Target) error {
 	if err != nil {
 		return err
 	}
-	if len(all) >= MaxTargets {
+	replaces := slices.ContainsFunc(all, func(old Target) bool { return old.Name == t.Name })
+	if len(all) >= MaxTargets && !replaces {
 		return errs.New(errs.Limit, "", "there are %d targets already", MaxTargets)
 	}
 	r := row{Kind: t.Kind, URL: t.URL, Subject: t.Subject, Stream: t.Stream, Bucket: t.Bucket, Region: t.Region,
