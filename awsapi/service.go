@@ -35,12 +35,13 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/usage"
 )
 
-// Service is all that the server must know about a service: its rows, and how to make its front end.
+// Service describes a service to the server: the metadata tables that it declares, and the constructor of its API front
+// end.
 type Service struct {
 	table.Declaration
 	Open func(Environment) (awshttp.Service, error)
-	// Hooks is needed only by a service with data outside of the control shard, or with resources that run by
-	// themselves.
+	// Hooks returns the service's callbacks for account closure. It is needed only if the service stores data outside
+	// the control shard, or has resources that run on their own.
 	Hooks func(Environment) closure.Hooks
 }
 
@@ -52,7 +53,7 @@ type Environment struct {
 	Router *awshttp.Router    // calls other services; it is complete once requests are served
 	Tagged []table.Tagged     // the taggable resource types of all services
 	Pauses *controller.Pauses // the background work that is paused or suspended
-	// Background runs a job from the time when the router has all services until the server closes.
+	// Background registers a job that starts once all services are in the router, and runs until the server closes.
 	Background func(name string, run func(context.Context, *slog.Logger, *controller.Metrics))
 
 	// Domains and WebsiteDomains are the DNS suffixes of virtual-hosted buckets and of their websites.
@@ -61,8 +62,8 @@ type Environment struct {
 	PublicURL, GuestURL string
 	// ConsoleURL returns the console's URL for a request with the given Host header, or "" if there is no console.
 	ConsoleURL func(host string) string
-	// IdentifyGuest returns the instance that a connection comes from, if a signed identity document is that
-	// instance's. Otherwise the results are empty.
+	// IdentifyGuest returns the account and id of the instance that a connection comes from. The results are empty
+	// unless the signed identity document belongs to that instance.
 	IdentifyGuest func(ctx context.Context, from net.Addr, document, signature []byte) (account, id string, _ error)
 
 	// The core services depend on each other, so the server opens them before any front end.

@@ -19,8 +19,8 @@ type absent struct {
 	json bool // REST JSON or CBOR, instead of Query or REST XML
 }
 
-// absentXMLService returns the service for the signing name of a service that responds in XML, or nil. The list is
-// closed, because AWS's newer services use JSON or CBOR.
+// absentXMLService returns a stub if name is the signing name of an unsupported service that responds in XML, and nil
+// otherwise. The list will not grow, because AWS's newer services use JSON or CBOR.
 func absentXMLService(fctx *fasthttp.RequestCtx, name string) Service {
 	switch name {
 	case "cloudfront", "rds", "elasticache", "redshift", "elasticbeanstalk":
@@ -35,7 +35,8 @@ func absentXMLService(fctx *fasthttp.RequestCtx, name string) Service {
 	return nil
 }
 
-// absentOrS3 returns the service for the signing name of a request that no service has claimed, or nil for S3.
+// absentOrS3 routes a request that no service has claimed. It returns nil if S3 should handle it, and otherwise a stub
+// for the signing name.
 func absentOrS3(name string) Service {
 	switch name {
 	case "", "s3express", "s3-outposts", "s3-object-lambda": // their clients can read the S3 errors

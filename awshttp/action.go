@@ -34,8 +34,8 @@ type Call interface {
 	DecodeInput(in any) error
 	// Within calls attempt, in the call's transaction if it has one. It may call attempt again after a conflict.
 	Within(ctx context.Context, attempt func() error) error
-	// Authorize returns the service's error unless IAM allows a request. An empty action means that of the call, and
-	// an empty resource "*".
+	// Authorize returns the service's error unless IAM allows a request. An empty action means the call's action, and
+	// an empty resource means "*".
 	Authorize(context.Context, iam.Request) error
 
 	needs() *Needs
@@ -64,7 +64,7 @@ func (n *Needs) RequireOr(q iam.Request, denied func(cause error) error) {
 	n.required = append(n.required, need{q, denied})
 }
 
-// RequireNothing indicates that no policy decides the call.
+// RequireNothing declares that the call needs no IAM permission.
 func (n *Needs) RequireNothing() { n.none = true }
 
 var errNothingRequired = errors.New("awshttp: the action has required no permission")
@@ -126,7 +126,8 @@ func authorize(ctx context.Context, call Call, findErr error) error {
 // once, and not for each of a thousand actions.
 func NewStruct[P any]() P { return reflect.New(reflect.TypeFor[P]().Elem()).Interface().(P) }
 
-// Text returns a member of an input whose type is string or *string, for finders that serve several actions.
+// Text returns the named string or *string field of the input struct, or "" if it is absent. It lets one find function
+// serve several actions.
 func Text(in any, member string) string {
 	v := reflect.Indirect(reflect.ValueOf(in).Elem().FieldByName(member))
 	if !v.IsValid() {

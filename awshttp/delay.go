@@ -31,8 +31,9 @@ func DelayResponse(fctx *fasthttp.RequestCtx, start time.Time) {
 	}
 }
 
-// MayBeGoSDK reports whether a client may have the race that DelayResponse describes. AWS's SDKs name their language in
-// the User-Agent. A client that names none may be a program such as rclone, which replaces the header of the Go SDK.
+// MayBeGoSDK reports whether a client may have the race that DelayResponse describes. AWS SDKs name their language in
+// the User-Agent. A client that names none may be a program such as rclone, which uses the Go SDK but overrides the
+// header.
 func MayBeGoSDK(userAgent []byte) bool {
 	_, language, named := bytes.Cut(userAgent, []byte(" lang/"))
 	return !named || bytes.HasPrefix(language, []byte("go"))

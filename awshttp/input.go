@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Input is a request as its handler got it. Observers never get the raw request, so that they cannot read it in another
-// way than the handler.
+// Input is a request's decoded parameters, as its handler saw them. Observers never get the raw request, so they cannot
+// interpret it differently from the handler.
 type Input interface {
 	// Members returns the parameters in a new map. A value is a map[string]any, an []any, nil for an absent field, or a
 	// scalar that encoding/json can encode.

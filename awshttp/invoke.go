@@ -20,7 +20,8 @@ type Caller struct {
 	Origin    httpd.Origin
 	UserAgent string
 
-	// A service that calls for a principal sets Keys, the condition keys of the principal's own request, and Secrets.
+	// Keys and Secrets are set by a service that calls on a principal's behalf. Keys holds the condition keys of the
+	// principal's original request.
 	Keys    map[string][]string
 	Secrets Redactor
 }
@@ -62,8 +63,8 @@ func (c *Caller) ConditionKeys(region string) map[string][]string {
 // Invoker is a [Service] whose actions other services can call.
 type Invoker interface {
 	// Invoke performs an action as if the caller had sent it: the action is checked, authorized and audited. The input
-	// of a Query service is a map[string]string of its parameters. That of a JSON service points to the structure of
-	// the action's model. The output points to such a structure, or is nil. Errors are of the type *Failure.
+	// of a Query service is a map[string]string of its parameters. The input of a JSON service is a pointer to the
+	// action's model struct. The output points to such a structure, or is nil. Errors are of the type *Failure.
 	Invoke(ctx context.Context, caller Caller, action string, input any) (any, error)
 }
 
@@ -114,9 +115,9 @@ type TagChange struct {
 	Remove   []string
 }
 
-// Tagging says by which actions a service changes the tags of its resources.
+// Tagging tells the tagging API which of a service's actions change its resources' tags.
 type Tagging struct {
-	Service string // in the ARNs of the resources
+	Service string // the service name in the resources' ARNs
 	// Action returns the arguments of Invoke for a change, or "" if the service has no such type of resource.
 	Action func(TagChange) (action string, input any)
 }
@@ -132,8 +133,8 @@ func (r *Router) ChangeTags(ctx context.Context, caller Caller, change TagChange
 	return false, nil
 }
 
-// Params returns the change as parameters of the Query protocol. The tags become list.N.Key and list.N.Value. A key to
-// remove becomes the parameter removal, with its number in place of %d.
+// Params returns the change as parameters of the Query protocol. The tags become list.N.Key and list.N.Value. removal
+// is the format of the parameter name for each key to remove, such as "TagKeys.member.%d".
 func (c *TagChange) Params(list, removal string) map[string]string {
 	p := map[string]string{}
 	for n, t := range c.Add {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Pager collects the items of one page of a listing. Each item has a unique position. A token names the last position
-// of the page before, so it stays valid if items are added or deleted.
+// Pager collects the items of one page of a listing. Each item has a unique position, which is its sort key. A page
+// token holds the last position of the previous page, so it stays valid if items are added or deleted.
 type Pager[T any] struct {
 	Items []T     // never nil
 	Next  *string // the token of the next page; nil on the last page
@@ -17,8 +17,8 @@ type Pager[T any] struct {
 	prefix, last string
 }
 
-// NewPager returns the pager for a request with a token, which may be empty. If no pager with the same scope has made
-// the token, the error is invalid, which is the service's own error. limit must be positive.
+// NewPager returns a pager that resumes after token, or starts at the beginning if token is empty. If the token is
+// malformed or from another scope, it returns the error passed as invalid. limit must be positive.
 func NewPager[T any](scope, token string, limit int, invalid error) (*Pager[T], error) {
 	p := &Pager[T]{Items: []T{}, limit: limit, prefix: scope + "after:"}
 	if token == "" {

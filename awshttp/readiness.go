@@ -9,10 +9,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
-// ReadinessPath is where a load balancer asks the endpoint whether the server is ready. No bucket can have that name.
+// ReadinessPath is the path of the readiness probe for load balancers. No bucket can have that name.
 const ReadinessPath = "/_aureole/ready"
 
-// readinessAge is how long a result is reused. Anybody may ask, and finding out may take calls to other nodes.
+// readinessAge is how long a result is cached. The probe is unauthenticated, and computing the result may involve calls
+// to other nodes.
 const readinessAge = 250 * time.Millisecond
 
 // WithReadiness returns a handler that responds to GET and HEAD of ReadinessPath with 200 or 503, and passes all other

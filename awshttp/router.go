@@ -26,8 +26,9 @@ import (
 //
 // The router verifies no signature: a service refuses a signature that was made for another service.
 type Router struct {
-	// RouteGuest returns the address for a guest's request to a service; see iam.VPCClient. If the guest has no way to
-	// the service, RouteGuest says why, and returns an address with an endpoint and without a policy.
+	// RouteGuest chooses the VPC endpoint for an instance's request to a service, and returns the client address that
+	// records it; see iam.VPCClient. If the instance has no route to the service, it returns the reason, and an address
+	// that has an endpoint but no policy.
 	RouteGuest func(guest iam.VPCClient, service string) (_ *iam.VPCClient, refusal string)
 
 	s3      S3
@@ -119,8 +120,8 @@ func (r *Router) WhenCaughtUp(next fiber.Handler) fiber.Handler {
 	}
 }
 
-// caughtUp waits for the changes of other nodes. If they cannot be had, caughtUp writes the error of s, or of S3 if s
-// is nil, and returns false.
+// caughtUp waits until this node has seen the changes made through other nodes. If that fails, it writes a 503 error in
+// the format of s, or of S3 if s is nil, and returns false.
 func (r *Router) caughtUp(fctx *fasthttp.RequestCtx, s Service) bool {
 	if r.catchUp(context.Background()) == nil {
 		return true

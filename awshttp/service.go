@@ -14,8 +14,8 @@ type Config struct {
 	Region       string       // region of this server
 	StrictRegion bool         // refuse signatures for other regions
 	DisableV2    bool         // refuse Version 2 signatures
-	RemoteAdmin  bool         // the root of the server may act as the operator
-	Delegation   bool         // with RemoteAdmin, that root may also call IAM as the root of any account
+	RemoteAdmin  bool         // the server's root user may perform admin actions remotely
+	Delegation   bool         // with RemoteAdmin, it may also call IAM as any account's root user
 	Observer     Observer     // nil means none
 	Logger       *slog.Logger // nil discards the log
 }

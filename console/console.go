@@ -1,5 +1,5 @@
-// Package console serves the web console: the files that a browser loads, and the headers by which the endpoint lets
-// these files call it.
+// Package console serves the web console: the files that a browser loads, and the CORS headers that let them call the
+// API endpoint.
 //
 // The console has an origin of its own, because the endpoint serves the HTML of tenants. The package guarantees that
 // the console's pages reach no other origin than the endpoint, and run no script but the console's own files. It must
@@ -32,7 +32,7 @@ var dist embed.FS
 //go:embed dist/missing.html
 var missingPage string
 
-// chunked is what fasthttp gives as the length of a body in chunks.
+// chunked is the content length that fasthttp reports for a chunked body.
 const chunked = -1
 
 // Config holds the settings of a Console.

@@ -47,7 +47,7 @@ func (o Origin) For(host []byte) string {
 func (c *Console) URL(host []byte) string { return c.cfg.Console.For(host) }
 
 // Allow returns a handler for the endpoint that lets the console's pages call next and read its responses (CORS),
-// whatever the rules of a bucket say. That grants no right: requests still need their signatures.
+// regardless of any bucket's CORS rules. That grants no permissions: requests still need their signatures.
 func (c *Console) Allow(next fiber.Handler) fiber.Handler {
 	return func(ctx *fiber.Ctx) error {
 		fctx := ctx.Context()

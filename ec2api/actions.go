@@ -23,8 +23,8 @@ func (s *Server) basicActions() []action {
 	}
 }
 
-// retired returns the row of an action of EC2-Classic. AWS refuses these actions with this message, and tools look for
-// it to continue without the action.
+// retired returns the action table entry for an EC2-Classic action. AWS refuses these actions with this message, and
+// tools look for it to continue without the action.
 func retired(name string) action {
 	return action{name: name, refusal: "The functionality you requested is not available in this region."}
 }

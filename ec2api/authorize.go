@@ -24,8 +24,8 @@ func (s *Server) authorize(ctx context.Context, c *Call) error {
 	return s.encodeDenial(c, s.decide(ctx, c, decodeTagSpecifications(c.common.TagSpecifications).ByType()))
 }
 
-// copiedTags returns nil unless the call copies tags to a new resource. Otherwise it returns a check that decides the
-// call again, as if the request had named these tags. The caller must pass the error of the check to encodeDenial.
+// copiedTags returns nil unless the call copies tags to a new resource. Otherwise it returns a check that authorizes
+// the call again, as if the request had named these tags. The caller must pass the error of the check to encodeDenial.
 func (s *Server) copiedTags(ctx context.Context, c *Call, copies bool, resourceType string) records.TagCheck {
 	if !copies {
 		return nil
@@ -37,7 +37,7 @@ func (s *Server) copiedTags(ctx context.Context, c *Call, copies bool, resourceT
 	}
 }
 
-// decide is authorize for a call that gives the requested tags to new resources, by their types.
+// decide evaluates the IAM policies for a call. requested holds the tags for new resources, by resource type.
 func (s *Server) decide(ctx context.Context, c *Call, requested map[string][]tags.Tag) error {
 	caller := s.caller(c)
 	// For the operator's account, see decidePublishing.
@@ -52,7 +52,7 @@ func (s *Server) decide(ctx context.Context, c *Call, requested map[string][]tag
 			return err
 		}
 		attributes = attributeKeys(c, p)
-	} else { // the attributes of a setting of the account
+	} else { // the action has no resources; it may modify an account-level setting
 		maps.Copy(caller.Keys, attributeKeys(c, &permission{}))
 	}
 	if len(resources) == 0 {
@@ -61,7 +61,7 @@ func (s *Server) decide(ctx context.Context, c *Call, requested map[string][]tag
 		}
 	}
 	changed := changedTags(c)
-	for i := range resources { // one by one, so that a caller without permission cannot have them all read
+	for i := range resources { // one by one, so that a caller without permission cannot make the server load them all
 		if err := s.cfg.Policy.Describe(ctx, c.Account(), resources[i:i+1]); err != nil {
 			return err
 		}
@@ -98,8 +98,8 @@ func (s *Server) mayAlso(ctx context.Context, c *Call, action, resourceType, id 
 	return s.encodeDenial(c, s.cfg.Policy.Authorize(ctx, s.caller(c), action, resources...))
 }
 
-// found reports whether a resource was read. If the metadata store has failed, the call is refused: a Deny might not
-// match, and the action might then read the resource after all.
+// found reports whether err is nil. It records a metadata store failure in c.unread, which fails the call: otherwise a
+// Deny might not match, and the action might then read the resource after all.
 func (c *Call) found(err error) bool {
 	if _, refusal := errors.AsType[*queryerr.Error](err); !refusal {
 		c.unread = cmp.Or(c.unread, ec2policy.StoreFailure(err))

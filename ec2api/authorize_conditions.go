@@ -188,8 +188,8 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 }
 
 // attributeKeys returns ec2:Attribute with the attributes that an action modifies or resets, and ec2:Attribute/NAME
-// with their new values. An attribute has the name of its own parameter, in whichever form the request changes it. IAM
-// decides each attribute alone, so naming an allowed attribute does not get another past a policy.
+// with their new values. NAME is always the attribute's dedicated parameter name, whichever request syntax is used. IAM
+// evaluates each attribute separately, so naming an allowed attribute does not get another past a policy.
 func attributeKeys(c *Call, p *permission) ec2policy.Keys {
 	if !strings.HasPrefix(c.Action, "Modify") && !strings.HasPrefix(c.Action, "Reset") {
 		return nil

@@ -38,7 +38,8 @@ func (s *Server) impliedResources(ctx context.Context, c *Call, add func(kind, i
 	return nil
 }
 
-// relatedResources adds the further resources that AWS's reference lists for an action, for which only a Deny counts.
+// relatedResources adds the other resources that AWS's Service Authorization Reference lists for an action. They need
+// no Allow, but an explicit Deny applies.
 func (s *Server) relatedResources(ctx context.Context, c *Call, add func(kind, id string)) {
 	addAll := func(kind, param string) {
 		for _, id := range c.Input().Values(param) {
@@ -73,7 +74,7 @@ func (s *Server) relatedResources(ctx context.Context, c *Call, add func(kind, i
 			}
 		}
 	case "AuthorizeSecurityGroupIngress", "AuthorizeSecurityGroupEgress":
-		if len(c.common.TagSpecifications) > 0 { // like AWS, which does not decide on a rule without tags
+		if len(c.common.TagSpecifications) > 0 { // as in AWS, the rule resource is authorized only if it is tagged
 			add("security-group-rule", ec2policy.Any)
 		}
 	case "ModifySecurityGroupRules":
@@ -83,7 +84,7 @@ func (s *Server) relatedResources(ctx context.Context, c *Call, add func(kind, i
 	}
 }
 
-// first returns the first value of the parameters that is not empty. * stands for the numbers of a list.
+// first returns the first value of the parameters that is not empty. * stands for any list index.
 func (c *Call) first(params ...string) string {
 	for _, p := range params {
 		if v := cmp.Or(c.Input().Values(p)...); v != "" {

@@ -54,7 +54,8 @@ func (s *Server) bundleInstance(
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
-	if err := s.cfg.Policy.CheckNewBlocks(ctx, s.caller(c)); err != nil { // as for an export
+	// The same block access check as for an image export.
+	if err := s.cfg.Policy.CheckNewBlocks(ctx, s.caller(c)); err != nil {
 		return nil, s.encodeDenial(c, err)
 	}
 	t, err := s.cfg.Images.BundleInstance(ctx, c.Who, id, opt.Value(to.Bucket), opt.Value(to.Prefix))
@@ -122,7 +123,7 @@ func (s *Server) cancelBundleTask(
 	return &model.CancelBundleTaskResult{BundleTask: &found.BundleTasks[0]}, nil
 }
 
-// importVolume starts a task that creates a volume from a disk image in parts.
+// importVolume starts a task that creates a volume from a disk image that is uploaded in parts.
 func (s *Server) importVolume(
 	ctx context.Context, c *Call, in *model.ImportVolumeRequest,
 ) (*model.ImportVolumeResult, error) {

@@ -48,7 +48,7 @@ type Config struct {
 
 	Endpoint string // host and port that DescribeRegions returns; "" means ec2.REGION.amazonaws.com
 
-	CheckHypervisor func() error // returns why no instance can be launched; may be nil
+	CheckHypervisor func() error // returns an error if this server cannot launch instances; may be nil
 }
 
 func (c Config) withDefaults() Config {

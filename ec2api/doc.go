@@ -15,8 +15,8 @@
 //
 // # Handlers
 //
-// A handler is a function for one action, with types of its own for the request and the result. It is in a file named
-// after the resource and contains nothing of the protocol:
+// A handler is a function for one action, with its own request and result types. It lives in a file named after the
+// resource and contains no protocol code:
 //
 //	func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequest) (*model.CreateVpcResult, error)
 //
@@ -25,9 +25,9 @@
 //	handle("CreateVpc", s.createVpc),
 //
 // The types are in package model, which is generated from the API model and uses its names. Scalars are pointers, and
-// nil means that the value is missing. Lists are slices. new("x") and new(n) create pointers, and model.Val returns
+// nil means that the value is missing. Lists are slices. new("x") and new(n) create pointers, and opt.Value returns
 // their values. Actions without an output shape return *model.Done. In responses a nil list is omitted and an empty
-// list is an empty element. Only at the top level AWS always sends the list, and so does this package.
+// list is an empty element. Top-level lists are always sent, as in AWS.
 //
 // For every action, the following is done before its handler is called: required parameters, enumerations, numeric
 // limits and unknown parameters are checked, and ec2:Action is authorized on the resources in [aboutResources]. DryRun
@@ -42,8 +42,8 @@
 //   - Filters: [filter.Fields] makes a [filter.Set] from the fields of a result. It refuses unknown names and supports
 //     wildcards and tags.
 //   - Lists: [listing.page] looks up IDs, filters, sorts and returns pages.
-//   - Tags: [tagsFor] reads and checks the TagSpecifications for a resource type, [encodeTags] returns the form of tags
-//     in responses.
+//   - Tags: [tagsFor] reads and checks the TagSpecifications for a resource type, [encodeTags] converts tags for
+//     responses.
 //   - Errors: core returns errs.E. Its Reason is the error code of EC2 ("InvalidVpcID.NotFound"), and its Msg the EC2
 //     message. Handlers return these errors unchanged. They create their own with queryerr.New and the other functions
 //     of package queryerr.

@@ -37,7 +37,7 @@ func (s *Server) disableEbsEncryptionByDefault(
 	return &model.DisableEbsEncryptionByDefaultResult{EbsEncryptionByDefault: new(false)}, err
 }
 
-// getEbsDefaultKmsKeyID returns the key for requests that name none.
+// getEbsDefaultKmsKeyID returns the account's default KMS key for EBS encryption.
 func (s *Server) getEbsDefaultKmsKeyID(
 	ctx context.Context, c *Call, _ *model.GetEbsDefaultKmsKeyIdRequest,
 ) (*model.GetEbsDefaultKmsKeyIdResult, error) {
@@ -45,7 +45,7 @@ func (s *Server) getEbsDefaultKmsKeyID(
 	return &model.GetEbsDefaultKmsKeyIdResult{KmsKeyId: new(cmp.Or(all.Key, volumekey.DefaultKey))}, err
 }
 
-// modifyEbsDefaultKmsKeyID chooses the key for requests that name none.
+// modifyEbsDefaultKmsKeyID sets the account's default KMS key for EBS encryption.
 func (s *Server) modifyEbsDefaultKmsKeyID(
 	ctx context.Context, c *Call, in *model.ModifyEbsDefaultKmsKeyIdRequest,
 ) (*model.ModifyEbsDefaultKmsKeyIdResult, error) {

@@ -31,14 +31,14 @@ type fixed string
 // EncodeXML writes the result.
 func (c fixed) EncodeXML(w *queryxml.Writer) { w.Raw([]byte(c)) }
 
-// Notes for actions that return a result although nothing is implemented.
+// Documentation notes for stub actions, which return a result although the feature is not implemented.
 const (
 	noteEmpty    = "the set is always empty: there are no such resources here"
 	noteConstant = "always returns the default value of AWS"
 )
 
-// empty returns the row of an action that describes resources which this server never has. Its lists are empty. If a
-// request asks for one resource by its ID, the action returns an error that it does not exist.
+// empty returns the action table entry for an action that describes resources which this server never has. Its lists
+// are empty. If a request asks for one resource by its ID, the action returns an error that it does not exist.
 func empty(name string) action {
 	return untypedAction(name, noteEmpty, func(q *model.UntypedAction, _ *Server, _ *Call) (result, error) {
 		return emptySets(q.Lists), nil
@@ -53,14 +53,16 @@ func always(name, xml string) action {
 	})
 }
 
-// never returns the row of an action that reads a single resource which this server never has. The action returns an
-// error.
+// never returns the action table entry for an action that reads a single resource which this server never has. The
+// action returns an error.
 func never(name, code, message string) action {
 	return untypedAction(name, noteEmpty, func(*model.UntypedAction, *Server, *Call) (result, error) {
 		return nil, queryerr.New(code, "%s", message)
 	})
 }
 
+// untypedAction returns the table entry for a stub action that has no generated request type. It decodes and authorizes
+// the request, checks the IDs in it, and then calls respond.
 func untypedAction(name, note string, respond func(*model.UntypedAction, *Server, *Call) (result, error)) action {
 	return action{name: name, note: note, run: func(ctx context.Context, s *Server, c *Call) (result, error) {
 		q, ok := model.LookupUntyped(name)
@@ -90,7 +92,8 @@ func untypedAction(name, note string, respond func(*model.UntypedAction, *Server
 	}}
 }
 
-// namedKinds maps the names of parameters to the kinds of IDs that they contain, for kinds that package ids has.
+// namedKinds maps the names of parameters to the kinds of IDs that they contain, for the kinds that package ids
+// defines.
 var namedKinds = map[string]ids.Kind{
 	"InstanceId": ids.Instance, "ImageId": ids.Image, "VpcId": ids.VPC, "SubnetId": ids.Subnet,
 	"GroupId": ids.SecurityGroup, "SnapshotId": ids.Snapshot, "NatGatewayId": ids.NATGateway,
@@ -127,7 +130,7 @@ var absentCodes = map[string]string{
 }
 
 // checkNamed returns an error if a request specifies a resource that does not exist. Instances, images and networks may
-// exist; they only have nothing to list. No other resources exist.
+// exist; the action then has nothing to list for them. No other resources exist.
 func (s *Server) checkNamed(ctx context.Context, c *Call, param, id string) error {
 	param = strings.TrimSuffix(param, "s")
 	code := cmp.Or(absentCodes[c.Action+" "+param], absentCodes[param])

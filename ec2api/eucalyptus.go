@@ -16,7 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// This file has the dialect of Eucalyptus's clients. docs/reference/eucalyptus.md describes that dialect.
+// This file implements the EC2 dialect that Eucalyptus clients speak. docs/reference/eucalyptus.md describes that
+// dialect.
 
 var (
 	imageParameter = regexp.MustCompile(`^(Image|SourceImage|Kernel|Ramdisk|Resource)Id(\.\d+)?$`)
@@ -24,8 +25,8 @@ var (
 	nameList       = regexp.MustCompile(`^(Key|Group)Name\.\d+$`)
 )
 
-// translate replaces the spellings of Eucalyptus's clients by EC2's. It runs before the request is decoded, so
-// policies, the audit log and the handler all see the same request.
+// translate rewrites Eucalyptus-specific parameters and IDs to their EC2 equivalents. It runs before the request is
+// decoded, so policies, the audit log and the handler all see the same request.
 func (s *Server) translate(ctx context.Context, c *Call) (err error) {
 	var aliases image.Aliases
 	euca2ools := strings.HasPrefix(c.UserAgent, "euca2ools/")
@@ -53,7 +54,8 @@ func (s *Server) translate(ctx context.Context, c *Call) (err error) {
 	return cmp.Or(err, malformed)
 }
 
-// expectsClassic reports whether the client is one of Eucalyptus, which names Elastic IPs by their addresses.
+// expectsClassic reports whether the request comes from a Eucalyptus client. As in EC2-Classic, these identify Elastic
+// IPs by address instead of by ID.
 func (c *Call) expectsClassic() bool {
 	return c.SignedV2 || strings.HasPrefix(c.UserAgent, "euca2ools/") || strings.HasPrefix(c.UserAgent, "Boto/2")
 }
@@ -75,7 +77,7 @@ type encoder func(*queryxml.Writer)
 func (e encoder) EncodeXML(w *queryxml.Writer) { e(w) }
 
 // describeTypesInDialect responds to DescribeInstanceTypes in the form that the client knows. Eucalyptus had an action
-// of that name years before EC2. Its clients name an older version of the API, or sign with Version 2.
+// of that name years before EC2. Its clients name an older version of the API, or sign with Signature Version 2.
 func (s *Server) describeTypesInDialect(
 	ctx context.Context, c *Call, in *model.DescribeInstanceTypesRequest,
 ) (*encoder, error) {
@@ -148,7 +150,8 @@ func capacity(hosts []schedule.Host, zone string, t *instancetype.Type) (free, m
 	})
 }
 
-// withCapacity adds the table that Eucalyptus shows for "verbose". Each line of the table poses as a zone.
+// withCapacity adds the capacity table that Eucalyptus returns for DescribeAvailabilityZones "verbose". Each table line
+// is encoded as a fake zone.
 func (s *Server) withCapacity(
 	ctx context.Context, c *Call, zones []model.AvailabilityZone,
 ) (lines []model.AvailabilityZone, err error) {

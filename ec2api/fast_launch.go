@@ -34,8 +34,8 @@ func encodeFastLaunch(img *records.Image) *fastLaunch {
 	}
 }
 
-// enableFastLaunch warms an image, for the instance type of the launch template if there is one. One saved VM serves
-// any number of launches, so the counts of the request are always met.
+// enableFastLaunch warms an image (saves a booted VM from which launches resume), for the instance type of the launch
+// template if there is one. One saved VM serves any number of launches, so the requested target counts are always met.
 func (s *Server) enableFastLaunch(
 	ctx context.Context, c *Call, in *model.EnableFastLaunchRequest,
 ) (*model.EnableFastLaunchResult, error) {

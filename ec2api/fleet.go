@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// The markets, and two of the types of fleets.
+// The purchasing options (markets), and two of the fleet types.
 const (
 	onDemand = "on-demand"
 	spot     = "spot"
@@ -132,7 +132,7 @@ func decodeFleetTemplates(p launch.Parameters) (all []launch.FleetTemplate) {
 	return all
 }
 
-// setCapacity divides the total capacity between the markets.
+// setCapacity divides the total capacity between On-Demand and Spot.
 func setCapacity(spec *fleet.Spec, t model.TargetCapacitySpecificationRequest) error {
 	spec.OnDemand.Capacity, spec.Spot.Capacity = opt.Value(t.OnDemandTargetCapacity), opt.Value(t.SpotTargetCapacity)
 	total := opt.Value(t.TotalTargetCapacity)

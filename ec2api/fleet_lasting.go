@@ -20,7 +20,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// This file has the EC2 Fleets of the types request and maintain, and what they share with Spot Fleets.
+// This file implements persistent EC2 Fleets (types request and maintain), and the code that they share with Spot
+// Fleets.
 
 func (s *Server) createLastingFleet(
 	ctx context.Context, c *Call, kind ids.Kind, spec fleet.Spec, taggable ...string,
@@ -37,7 +38,7 @@ func (s *Server) createLastingFleet(
 	return &made[0], nil
 }
 
-// lastingFleet returns a fleet that package fleet keeps. It refuses an instant fleet.
+// lastingFleet returns a persistent fleet (type request or maintain). It returns an error for an instant fleet.
 func (s *Server) lastingFleet(ctx context.Context, c *Call, kind ids.Kind, id string) (*fleet.Fleet, error) {
 	if err := ids.Require(kind, id); err != nil {
 		return nil, err
@@ -49,7 +50,7 @@ func (s *Server) lastingFleet(ctx context.Context, c *Call, kind ids.Kind, id st
 	return f, err
 }
 
-// fleetSource returns a source of the account's fleets of one kind, in the form that encode gives them.
+// fleetSource returns a listing source for the account's fleets of one kind, each converted by encode.
 func fleetSource[T any](
 	ctx context.Context, s *Server, c *Call, kind ids.Kind, encode func(*fleet.Fleet) (T, error),
 ) *source[T] {
@@ -70,7 +71,7 @@ func fleetSource[T any](
 	}
 }
 
-// findEach returns the function find of a source, given a function that reads one item.
+// findEach builds a source.find function from a function that reads one item.
 func findEach[T any](get func(id string) (T, error)) func([]string, func(T) bool) error {
 	return func(list []string, yield func(T) bool) error {
 		for _, id := range list {
@@ -82,7 +83,8 @@ func findEach[T any](get func(id string) (T, error)) func([]string, func(T) bool
 	}
 }
 
-// fleetStatus returns the state and the activity of a fleet. ended is the action's word for it: deleted or cancelled.
+// fleetStatus returns a fleet's state and activity status. ended is the API's name for the final state: "deleted" for
+// EC2 Fleets or "cancelled" for Spot Fleets.
 func fleetStatus(f *fleet.Fleet, ended string) (state, activity *string) {
 	state, activity = new("active"), new("fulfilled")
 	if f.End != "" {
@@ -125,7 +127,7 @@ func encodeLastingFleet(f *fleet.Fleet) (out model.FleetData, _ error) {
 	return out, nil
 }
 
-// The parameters for the parts of a fleet's capacity.
+// The request parameters for a fleet's On-Demand and Spot capacity.
 const (
 	onDemandTarget = "TargetCapacitySpecification.OnDemandTargetCapacity"
 	spotTarget     = "TargetCapacitySpecification.SpotTargetCapacity"
@@ -135,7 +137,8 @@ func (s *Server) modifyFleet(
 	ctx context.Context, c *Call, in *model.ModifyFleetRequest,
 ) (*model.ModifyFleetResult, error) {
 	err := s.modifyLastingFleet(ctx, c, ids.Fleet, *in.FleetId, func(p launch.Parameters) (fleet.Spec, error) {
-		if t := in.TargetCapacitySpecification; t != nil { // the parts that the request omits shrink to fit
+		// Shrink the On-Demand and Spot capacities that the request omits to fit the new total.
+		if t := in.TargetCapacitySpecification; t != nil {
 			rest := *t.TotalTargetCapacity - opt.Value(t.OnDemandTargetCapacity) - opt.Value(t.SpotTargetCapacity)
 			for _, name := range []string{onDemandTarget, spotTarget} {
 				if part, err := strconv.Atoi(p[name]); err == nil && c.first(name) == "" {

@@ -29,7 +29,7 @@ var fleetFilters = filter.Set[model.FleetData]{
 	Fields: filter.Fields[model.FleetData](filterNames("DescribeFleets"), nil),
 }
 
-// storeFleet stores a fleet that has launched its instances.
+// storeFleet stores an instant fleet that has launched its instances.
 func (s *Server) storeFleet(
 	ctx context.Context, c *Call, in *model.CreateFleetRequest, out *model.CreateFleetResult,
 ) (err error) {

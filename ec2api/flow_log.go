@@ -37,7 +37,8 @@ func encodeFlowLog(l *network.FlowLog, t tags.Set) model.FlowLog {
 	return out
 }
 
-// checkFlowDestination checks that a request has the parameters of its type of destination, and may pass its role.
+// checkFlowDestination checks that a request has the parameters that its destination type requires, and that the caller
+// has iam:PassRole for the delivery role.
 func (s *Server) checkFlowDestination(ctx context.Context, c *Call, in *model.CreateFlowLogsRequest) error {
 	invalid := func(message string) error { return errs.New(errs.Invalid, "InvalidParameter", "%s", message) }
 	role, named := opt.Value(in.DeliverLogsPermissionArn), opt.Value(in.LogGroupName) != ""
@@ -64,8 +65,8 @@ var flowLogFilters = filter.Set[model.FlowLog]{
 	Tags: func(x *model.FlowLog) map[string]string { return tagMap(x.Tags) },
 }
 
-// createFlowLogs creates a flow log for each resource. As in AWS, a bucket that does not take the files is reported for
-// each resource in a successful response.
+// createFlowLogs creates a flow log for each resource. As in AWS, a bucket that denies log delivery is reported as a
+// per-resource failure in a successful response.
 func (s *Server) createFlowLogs(
 	ctx context.Context, c *Call, in *model.CreateFlowLogsRequest,
 ) (*model.CreateFlowLogsResult, error) {
@@ -105,7 +106,7 @@ func (s *Server) createFlowLogs(
 	return out, nil
 }
 
-// deleteFlowLogs deletes all of some flow logs, or none. Their files stay.
+// deleteFlowLogs deletes the given flow logs atomically. Delivered log files are kept.
 func (s *Server) deleteFlowLogs(
 	ctx context.Context, c *Call, in *model.DeleteFlowLogsRequest,
 ) (*model.DeleteFlowLogsResult, error) {

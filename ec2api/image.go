@@ -21,7 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// imageView is an image with its form in responses.
+// imageView pairs an image record with its API representation.
 type imageView struct {
 	model.Image
 	core *records.Image
@@ -77,7 +77,7 @@ func encodeImageDisks(img *records.Image) (out []model.BlockDeviceMapping) {
 	return out
 }
 
-// imageField returns the filter for a field of an image's form in responses.
+// imageField returns a filter function that reads the field at path from an image's API representation.
 func imageField(path string) func(*imageView) []string {
 	field := filter.Fields[model.Image]([]string{path}, nil)[path]
 	return func(i *imageView) []string { return field(&i.Image) }

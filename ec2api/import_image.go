@@ -86,7 +86,7 @@ func diskLocation(bucket *model.UserBucket, address *string) (string, error) {
 	return *address, nil
 }
 
-// importStep returns the status message of an import, with the words of EC2 (VM Import/Export User Guide, "Monitor the
+// importStep returns the status message of an import, in EC2's wording (VM Import/Export User Guide, "Monitor the
 // progress of the import").
 func importStep(percent int) string {
 	switch {
@@ -100,7 +100,7 @@ func importStep(percent int) string {
 	return "preparing ami"
 }
 
-// encodeImport returns the form of a task in responses.
+// encodeImport converts an import task to its API representation.
 func encodeImport(t *records.Import, tagged tags.Set) model.ImportImageTask {
 	out := model.ImportImageTask{
 		Architecture: opt.NonZero(t.Architecture), Description: opt.NonZero(t.Description), ImportTaskId: new(t.ID),

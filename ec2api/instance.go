@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// instanceView is an instance for a response, with the data that filters need. Its form in responses is made on first
+// instanceView is an instance for a response, with the data that filters need. Its API representation is built on first
 // use, because most filters do not need it and most filtered instances are not returned.
 type instanceView struct {
 	call   *Call
@@ -54,7 +54,7 @@ func (i *instanceView) tags() map[string]string {
 	return i.named
 }
 
-// form returns the instance in the form of responses.
+// form returns the instance's API representation, building it on first use.
 func (i *instanceView) form() *model.Instance {
 	if i.made == nil {
 		i.call.makeForm(i)
@@ -62,7 +62,7 @@ func (i *instanceView) form() *model.Instance {
 	return i.made
 }
 
-// encodeInstance returns the form of an instance in responses, without its network.
+// encodeInstance converts an instance to its API representation.
 func (c *Call) encodeInstance(i *records.Instance, tagged tags.Set) *model.Instance {
 	return (&instanceView{call: c, core: i, tagged: tagged}).form()
 }
@@ -124,7 +124,7 @@ func (c *Call) makeForm(shown *instanceView) {
 	}
 }
 
-// addNetwork adds the network interfaces and addresses to the form of an instance.
+// addNetwork adds the network interfaces and addresses to an instance's API representation.
 func (c *Call) addNetwork(shown *instanceView) {
 	i, out := shown.core, shown.made
 	out.SubnetId, out.VpcId = opt.NonZero(i.Subnet), opt.NonZero(i.VPC)
@@ -158,7 +158,7 @@ func (c *Call) addNetwork(shown *instanceView) {
 	}
 }
 
-// encodeInstanceInterface returns the form that a network interface has within its instance.
+// encodeInstanceInterface converts a network interface to the representation nested in an instance.
 func (c *Call) encodeInstanceInterface(e *network.Interface, state records.State) model.InstanceNetworkInterface {
 	out := model.InstanceNetworkInterface{
 		Description: &e.Description, Groups: []model.GroupIdentifier{},
@@ -227,7 +227,7 @@ func encodeDisks(i *records.Instance) []model.InstanceBlockDeviceMapping {
 		return out
 	}
 	for _, d := range i.Disks {
-		if d.Leaving() { // instances do not show busy
+		if d.Leaving() { // an instance's block device mappings have no "busy" state
 			d.State = records.Detaching
 		}
 		out = append(out,
@@ -277,7 +277,7 @@ func onOff(on bool) string {
 	return "disabled"
 }
 
-// formatTime returns a time in the format of filters.
+// formatTime formats a time as filters compare it.
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
 // describeInstances lists instances, grouped by reservation.
@@ -307,7 +307,7 @@ func (s *Server) describeInstances(
 }
 
 // reservations holds the content of [model.DescribeInstancesResult], but converts each instance only when it writes it.
-// So only one instance at a time is in memory in the form of responses, which is much larger than the record.
+// So only one instance at a time is in memory in its API representation, which is much larger than the record.
 type reservations struct {
 	list      [][]*instanceView
 	instances int // in all reservations

@@ -141,7 +141,7 @@ func (s *Server) modifyInstanceAttribute(
 	return &model.Done{}, err
 }
 
-// nameAttribute converts the form of the request that has the name of an attribute in Attribute and its value in Value.
+// nameAttribute normalizes a request of the form Attribute=name&Value=value by setting the attribute's dedicated field.
 func nameAttribute(in *model.ModifyInstanceAttributeRequest) error {
 	if in.Attribute == nil || in.Value == nil {
 		return nil
@@ -256,8 +256,8 @@ var creditFilters = filter.Set[model.InstanceCreditSpecification]{
 	Fields: filter.Fields[model.InstanceCreditSpecification](filterNames("DescribeInstanceCreditSpecifications"), nil),
 }
 
-// describeInstanceCreditSpecifications returns the credit option of burstable instances for CPU usage. Without IDs it
-// returns only the instances that were set to unlimited, as in EC2.
+// describeInstanceCreditSpecifications returns the CPU credit option of burstable instances. Without IDs it returns
+// only the instances that were set to unlimited, as in EC2.
 func (s *Server) describeInstanceCreditSpecifications(
 	ctx context.Context, c *Call, in *model.DescribeInstanceCreditSpecificationsRequest,
 ) (*model.DescribeInstanceCreditSpecificationsResult, error) {
@@ -281,8 +281,8 @@ func (s *Server) describeInstanceCreditSpecifications(
 	return &model.DescribeInstanceCreditSpecificationsResult{InstanceCreditSpecifications: page, NextToken: next}, err
 }
 
-// modifyInstanceCreditSpecification changes the credit option of burstable instances for CPU usage. If it fails for one
-// instance, the response has an error for this instance and the others are changed, as in EC2.
+// modifyInstanceCreditSpecification changes the CPU credit option of burstable instances. If it fails for one instance,
+// the response has an error for this instance and the others are changed, as in EC2.
 func (s *Server) modifyInstanceCreditSpecification(
 	ctx context.Context, c *Call, in *model.ModifyInstanceCreditSpecificationRequest,
 ) (*model.ModifyInstanceCreditSpecificationResult, error) {

@@ -356,7 +356,7 @@ func nonEmpty(s string) []string {
 	return []string{s}
 }
 
-// unlessGone returns the value of an attribute that terminated instances do not have.
+// unlessGone returns value as a filter value, or nothing if the instance is terminated.
 func (i *instanceView) unlessGone(value string) []string {
 	if i.core.State == records.Terminated {
 		return nil

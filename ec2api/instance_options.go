@@ -89,7 +89,7 @@ func oneTo(most int) []int {
 	return all
 }
 
-// modifyPrivateDNSNameOptions chooses the host name of an instance, and whether the name with its ID resolves.
+// modifyPrivateDNSNameOptions chooses the host name of an instance, and whether its resource-based name resolves.
 func (s *Server) modifyPrivateDNSNameOptions(
 	ctx context.Context, c *Call, in *model.ModifyPrivateDnsNameOptionsRequest,
 ) (*model.ModifyPrivateDnsNameOptionsResult, error) {

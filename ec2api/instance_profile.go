@@ -68,7 +68,7 @@ func (s *Server) profileAssociations(
 	return l, err
 }
 
-// associatedInstance returns the id of the instance of an association.
+// associatedInstance returns the ID of the instance that an instance profile association belongs to.
 func (s *Server) associatedInstance(ctx context.Context, c *Call, association string) (string, error) {
 	l, err := s.profileAssociations(ctx, c, association)
 	if err != nil {

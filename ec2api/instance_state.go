@@ -269,7 +269,7 @@ func checkInstanceIDs(list []string) error {
 	return ids.Require(ids.Instance, list...)
 }
 
-// encodeMoves returns the form of state changes in responses.
+// encodeMoves converts instance state changes to their API representation.
 func encodeMoves(moves []compute.StateChange) []model.InstanceStateChange {
 	out := make([]model.InstanceStateChange, len(moves))
 	for n, m := range moves {

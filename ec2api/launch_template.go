@@ -49,7 +49,7 @@ var templateVersionFilters = filter.Set[model.LaunchTemplateVersion]{
 	}),
 }
 
-// decodeParams returns the structure of parameters that were checked as a part of a request.
+// decodeParams decodes already validated query parameters into the model struct T.
 func decodeParams[T any, P query.Decodes[T]](p launch.Parameters) (*T, error) {
 	form, err := query.EC2.Form("", p)
 	if err != nil {
@@ -90,7 +90,8 @@ func (s *Server) encodeTemplateVersion(
 	return out, copyMembers(&out.LaunchTemplateData, data)
 }
 
-// copyMembers copies the fields of the same names. The model has each structure of a launch under several types.
+// copyMembers copies same-named fields between structs by way of JSON. The API model defines each launch structure as
+// several distinct types.
 func copyMembers(to, from any) error {
 	text, err := json.Marshal(from)
 	if err != nil {
@@ -187,7 +188,7 @@ func (s *Server) deleteLaunchTemplate(
 
 const maxVersionsAsked = 200
 
-// versionNumbers parses numbers of versions.
+// versionNumbers parses launch template version numbers.
 func versionNumbers(names ...string) ([]int64, error) {
 	if len(names) > maxVersionsAsked {
 		return nil, queryerr.High("launchTemplateVersion", len(names), maxVersionsAsked)
@@ -296,7 +297,8 @@ func describedTemplate(c *Call, versions []string) (launchtemplate.Ref, error) {
 	return launchtemplate.Ref{Account: c.Account()}, nil
 }
 
-// versionID sorts the versions of a template with the newest first. Its number always has versionDigits digits.
+// versionID returns a pagination key that sorts a template's versions newest first. Its numeric suffix always has
+// versionDigits digits.
 func versionID(template string, number int64) string {
 	return fmt.Sprint(template, math.MaxInt64-number)
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// listing selects the items of a response of a Describe action. It gets all items either from a list or from a source.
+// listing implements ID lookup, filtering and pagination for a Describe action. Its items come from either a slice or a
+// source.
 type listing[T any] struct {
 	items   []T                // all items that the account can see; nil if there is a source
 	source  *source[T]         // for kinds with thousands of items
@@ -29,8 +30,8 @@ type listing[T any] struct {
 	// reports items that exist but are omitted; nil means none. A request for their IDs is not an error.
 	hidden func(*T) bool
 
-	// exclusive is the name of the parameter with the IDs in error messages, if EC2 does not allow it together with
-	// MaxResults. Otherwise it is empty.
+	// exclusive, if set, means that EC2 rejects IDs together with MaxResults. It is the ID parameter's name for that
+	// error message.
 	exclusive string
 }
 
@@ -48,7 +49,8 @@ type source[T any] struct {
 	selective func(name string, values []string) (ids []string, ok bool)
 }
 
-// pager is a listing of pointers. Go compiles generic code once for all pointers, but again for each structure.
+// pager implements listing over pointers. Go compiles generic code once for all pointer types, but separately for each
+// struct type.
 type pager[P any] struct {
 	items     []P
 	source    *source[P]
@@ -131,12 +133,12 @@ func (l pager[P]) page(c *Call) (page []P, next *string, err error) {
 	return l.cut(c, page)
 }
 
-// maxExamined is how many items a request for a page reads without a match. As in EC2, a page can therefore be short or
-// empty and still have a token.
+// maxExamined is how many non-matching items a paginated request reads before it ends the page. As in EC2, a page can
+// therefore be short or empty and still have a token.
 const maxExamined = 10_000
 
-// stream returns a page of a source. It reads no items before the page, and after it only until it finds one more
-// match, because then there is a next page.
+// stream returns a page of a source. It reads no items before the page, and stops at the first match after it, which
+// shows that there is a next page.
 func (l pager[P]) stream(c *Call) (page []P, next *string, err error) {
 	match, err := l.filters.Compile(c.common.Filters)
 	if err != nil {

@@ -112,5 +112,5 @@ func decodeEach[From, To any](items []From, decode func(From) (To, error)) (out 
 	return out, err
 }
 
-// neverNil returns a list that responses do not omit.
+// neverNil returns a non-nil copy of items, so that responses include the list even when it is empty.
 func neverNil[T any](items []T) []T { return append([]T{}, items...) }

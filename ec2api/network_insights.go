@@ -23,11 +23,11 @@ const (
 	maxFilterARNs = 20
 )
 
-// insightsCodec converts the paths and analyses of an account.
+// insightsCodec converts an account's Reachability Analyzer paths and analyses to and from their API types.
 type insightsCodec struct {
 	server  *Server
 	account string
-	err     error // the first of decoding
+	err     error // first decoding error
 }
 
 func (s *Server) insights(c *Call) *insightsCodec {
@@ -42,7 +42,7 @@ func (x *insightsCodec) arn(id string) string {
 	return x.server.cfg.Policy.ARN(x.account, kind.Names().Type, id)
 }
 
-// id returns the ID in an ARN of the account, and any other text unchanged.
+// id returns the resource ID if text is an ARN in this account. Otherwise it returns text unchanged.
 func (x *insightsCodec) id(text string) string {
 	if _, id, _ := strings.Cut(text, "/"); x.arn(id) == text {
 		return id
@@ -140,13 +140,13 @@ func (s *Server) deleteNetworkInsightsAnalysis(
 	return &model.DeleteNetworkInsightsAnalysisResult{NetworkInsightsAnalysisId: in.NetworkInsightsAnalysisId}, err
 }
 
-// insightsTable is a reachability.Table.
+// insightsTable is the part of reachability.Table that listings use.
 type insightsTable[R any] interface {
 	Get(ctx context.Context, account, id string) (*R, error)
 	Walk(ctx context.Context, account, after string, yield func(*R) bool) error
 }
 
-// insightsPage completes a listing with a table, and returns the requested page.
+// insightsPage returns the requested page of l, using table as its source.
 func insightsPage[R, T any](
 	ctx context.Context, c *Call, l listing[T], table insightsTable[R], encode func(*R) T,
 ) ([]T, *string, error) {

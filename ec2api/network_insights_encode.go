@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// textIfValid returns the text of an address or a block, or nil for the zero value.
+// textIfValid returns the text of an address or a CIDR block, or nil for the zero value.
 func textIfValid(v interface {
 	IsValid() bool
 	String() string
@@ -72,7 +72,7 @@ func (x *insightsCodec) encodeAnalysis(a *reachability.Analysis) model.NetworkIn
 	return out
 }
 
-// component returns nil for an empty ID.
+// component returns the AnalysisComponent for a resource ID, or nil for an empty ID.
 func (x *insightsCodec) component(id string) *model.AnalysisComponent {
 	if id == "" {
 		return nil
@@ -88,7 +88,8 @@ func idOfKind(id string, kinds ...ids.Kind) string {
 	return ""
 }
 
-// encodePath adds the instances to the hops of a path. As in AWS, the two ends and the gateways have headers.
+// encodePath converts a path's hops to PathComponents, and adds the instances that own its interfaces. As in AWS, the
+// two ends and the gateways include packet headers.
 func (x *insightsCodec) encodePath(p *reachability.Path) (all []model.PathComponent) {
 	for k, hop := range p.Hops {
 		c := model.PathComponent{Component: x.component(hop.ID), Vpc: x.component(hop.VPC),

@@ -105,7 +105,7 @@ func encodeAttachment(a *network.Attachment) *model.NetworkInterfaceAttachment {
 	}
 }
 
-// automatic is the owner in responses for public addresses that were assigned automatically.
+// automatic is the IpOwnerId for public addresses that were assigned automatically.
 const automatic = "amazon"
 
 // encodePublic returns the public address that is associated with a private one, or nil if there is none. Automatically

@@ -22,7 +22,8 @@ func encodeIPv6Addresses(n *network.Interface) (all []model.InstanceIpv6Address,
 	return all, primary
 }
 
-// encodePrefixes appends delegated prefixes to the list of their family. The model has several types for each.
+// encodePrefixes appends delegated prefixes to the list of their address family. It is generic because the API model
+// has several types for each.
 func encodePrefixes[V4 ~struct{ Ipv4Prefix *string }, V6 ~struct{ Ipv6Prefix *string }](
 	all []netip.Prefix, v4 *[]V4, v6 *[]V6,
 ) {

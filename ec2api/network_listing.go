@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 )
 
-// networkListing is the Describe action of a network resource of which an account has few enough to encode them all;
-// the others use [networkSource]. R is the type of the records, T their type in responses.
+// networkListing implements Describe for network resource types that are few enough per account to encode them all; the
+// others use [networkSource]. R is the record type, and T the API type.
 type networkListing[R, T any] struct {
 	// As in [listing].
 	kind    ids.Kind
@@ -17,7 +17,7 @@ type networkListing[R, T any] struct {
 	absent  func(string) error
 	filters filter.Set[T]
 
-	records  func() []*R // a function, because the account's first call creates the default VPC before it is read
+	records  func() []*R // called lazily, because the default VPC may have to be created first
 	encode   func(*R, tags.Set) *T
 	recordID func(*R) string
 	itemID   func(*T) string

@@ -10,9 +10,9 @@ import (
 
 // aboutResources lists the resources that each action affects, for authorization. It follows the table "Actions defined
 // by Amazon EC2" in AWS's Service Authorization Reference; a test compares it with testdata/authorization.txt.
-// "type=Parameter" means resources that a parameter of the request specifies, with * for the numbers of a list. "+type"
-// means resources that the action creates. Actions that are not in the table are authorized for the resource "*",
-// except RunInstances, which package launch authorizes.
+// "type=Parameter" means resources that a parameter of the request specifies, with * for any list index. "+type" means
+// resources that the action creates. Actions that are not in the table are authorized for the resource "*", except
+// RunInstances, which package launch authorizes.
 var aboutResources = map[string]string{
 	"StartInstances":                    "instance=InstanceId.*",
 	"StopInstances":                     "instance=InstanceId.*",

@@ -110,7 +110,7 @@ func (s *Server) deleteManagedPrefixList(
 	return &model.DeleteManagedPrefixListResult{PrefixList: out}, nil
 }
 
-// describeManagedPrefixLists lists the prefix lists of the account and that of S3.
+// describeManagedPrefixLists lists the account's prefix lists and the S3 prefix list.
 func (s *Server) describeManagedPrefixLists(
 	ctx context.Context, c *Call, in *model.DescribeManagedPrefixListsRequest,
 ) (*model.DescribeManagedPrefixListsResult, error) {
@@ -161,7 +161,7 @@ func (s *Server) getManagedPrefixListEntries(
 	return &model.GetManagedPrefixListEntriesResult{Entries: page, NextToken: next}, err
 }
 
-// getManagedPrefixListAssociations lists the account's groups and route tables that refer to a prefix list.
+// getManagedPrefixListAssociations lists the account's security groups and route tables that refer to a prefix list.
 func (s *Server) getManagedPrefixListAssociations(
 	_ context.Context, c *Call, in *model.GetManagedPrefixListAssociationsRequest,
 ) (*model.GetManagedPrefixListAssociationsResult, error) {

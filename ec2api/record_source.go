@@ -11,7 +11,7 @@ import (
 )
 
 // recordSource wraps the iterator each as a source for a listing. owners come from the request, where "self" is the
-// caller's account; nil means all. show returns the form of a record in responses, or false to treat the record as
+// caller's account; nil means all. show converts a record to its API type, or returns false to treat the record as
 // absent.
 func recordSource[R, T any](
 	ctx context.Context, c *Call, owners []string,
@@ -41,8 +41,8 @@ func recordSource[R, T any](
 	}
 }
 
-// filteredOwners returns the only owners whose records can match the filters, or nil if any owner's can. So the records
-// that other accounts share with the caller need not be read.
+// filteredOwners returns the values of a wildcard-free owner-id filter, or nil if there is none. With them, a listing
+// can skip the records that other accounts share with the caller.
 func filteredOwners(filters []model.Filter) []string {
 	for _, f := range filters {
 		if opt.Value(f.Name) == "owner-id" && allPlain(f.Values) {
@@ -52,14 +52,15 @@ func filteredOwners(filters []model.Filter) []string {
 	return nil
 }
 
-// selective returns source.selective for instances, volumes, snapshots or images.
+// selective returns an index lookup (see source.selective) that narrows a filter to candidate IDs of instances,
+// volumes, snapshots or images.
 func (s *Server) selective(ctx context.Context, c *Call, kind ids.Kind) func(string, []string) ([]string, bool) {
 	return func(name string, values []string) ([]string, bool) {
 		return s.cfg.Compute.Candidates(ctx, c.Account(), kind, name, values...)
 	}
 }
 
-// byID returns source.candidates with only the filter whose values are the IDs of the items.
+// byID returns a source.candidates map with one entry, for the named filter whose values are item IDs.
 func byID(name string) map[string]func(string) []string {
 	return map[string]func(string) []string{name: func(id string) []string { return []string{id} }}
 }

@@ -15,7 +15,7 @@ import (
 // regionFilters are the filters of DescribeRegions.
 var regionFilters = filter.Set[model.Region]{Fields: filter.Fields[model.Region](filterNames("DescribeRegions"), nil)}
 
-// describeRegions returns the region of this server. It has only one.
+// describeRegions returns this server's region and, if the account has one, the paired region.
 func (s *Server) describeRegions(
 	_ context.Context, c *Call, in *model.DescribeRegionsRequest,
 ) (*model.DescribeRegionsResult, error) {

@@ -22,9 +22,9 @@ type Call struct {
 	nets   *network.Account // the caller's network resources
 
 	verbose  bool  // the request had Eucalyptus's word "verbose" among its ids
-	unread   error // why a resource could not be read for its condition keys
+	unread   error // error from reading a resource's condition keys during authorization
 	fromPeer *bool // see Server.copiesFromPeer
-	peerErr  error // why a record of another account could not be read for the response
+	peerErr  error // error from reading another account's record for the response
 }
 
 // Token returns the client token of the call. It is the zero token if the request has none.
@@ -60,7 +60,7 @@ func (s *Server) run(ctx context.Context, r *queryserver.Request) (result, error
 	if c.nets, err = s.network.Account(c.Account()); err != nil {
 		return nil, err
 	}
-	r.Finally = c.nets.Release // a list of instances reads their interfaces while it is encoded
+	r.Finally = c.nets.Release // release after encoding, which reads the instances' network interfaces
 	if err := s.translate(ctx, c); err != nil {
 		return nil, err
 	}

@@ -13,21 +13,21 @@ import (
 // maxCacheSize is the maximum size of the cache: about 5,000 instances of 4.2 KiB.
 const maxCacheSize = 24 << 20
 
-// responseCache caches instances in the XML form of responses. Clients often describe thousands of instances of which
-// few have changed, and encoding an instance takes ten times as long as copying it.
+// responseCache caches the encoded XML of instances. Clients often describe thousands of instances of which few have
+// changed, and encoding an instance takes ten times as long as copying it.
 //
 // An entry is valid until the instance, its tags, or anything in the network changes.
 type responseCache struct {
 	mu    sync.Mutex
 	byID  map[string]*cachedInstance
 	bytes int
-	since time.Time // time of the last removal of unused entries
+	since time.Time // time of the last eviction pass
 }
 
 type cachedInstance struct {
 	from instanceVersion
 	xml  []byte
-	used bool // used after the last removal of unused entries
+	used bool // used since the last eviction pass
 }
 
 // evictInterval is the interval between removals of unused entries. So an unused entry remains for at most twice this
@@ -84,8 +84,8 @@ func (k *responseCache) evict(now time.Time) {
 }
 
 // add adds an entry. If the cache is full, it removes arbitrary other entries: listings use all entries equally often,
-// so there is no better choice. The entry takes the memory of a removed entry, because garbage costs more in a server
-// with thousands of hosts.
+// so there is no better choice. The entry reuses the buffer of a removed entry, because garbage collection costs more
+// in a server with thousands of hosts.
 func (k *responseCache) add(from instanceVersion, xml []byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

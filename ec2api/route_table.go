@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// encodeTable returns the form of a route table in responses. The local routes come first.
+// encodeTable converts a route table to its API representation. The local routes come first.
 func (c *Call) encodeTable(t *network.RouteTable, tagged tags.Set) model.RouteTable {
 	out := model.RouteTable{
 		Associations: []model.RouteTableAssociation{}, PropagatingVgws: []model.PropagatingVgw{},

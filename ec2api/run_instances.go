@@ -19,7 +19,8 @@ func (s *Server) runInstances(ctx context.Context, c *Call, _ *model.RunInstance
 		Caller: s.caller(c), Parameters: c.params(), Token: c.Token(), Record: s.cfg.Fleets.RecordSpot,
 		SystemTags: tags.FromMap(preset.Of(ctx).Tags),
 	})
-	// A server without a hypervisor has no images, so a script that looks one up passes no valid id. Name the cause.
+	// A server without a hypervisor has no images, so a script that looks one up passes no valid id. Report the missing
+	// hypervisor instead.
 	if strings.HasPrefix(string(errs.ReasonOf(err)), "InvalidAMIID.") && s.cfg.CheckHypervisor != nil {
 		err = cmp.Or(s.cfg.CheckHypervisor(), err)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// encodeGroup returns the form of a group in responses. Rules with the same protocol and port range are combined into
-// one permission.
+// encodeGroup converts a security group to its API representation. Rules with the same protocol and port range are
+// combined into one permission.
 func (c *Call) encodeGroup(g *network.Group, t tags.Set) model.SecurityGroup {
 	out := model.SecurityGroup{
 		Description: new(g.Description), GroupName: new(g.Name), OwnerId: new(g.Account), GroupId: new(g.ID),
@@ -86,8 +86,8 @@ func (c *Call) addPeer(p *model.IpPermission, g *network.Group, r *network.Rule)
 	}
 }
 
-// encodeRule returns the form of a rule in responses to Authorize actions. DescribeSecurityGroupRules replaces Tags,
-// because its responses always have this element.
+// encodeRule converts a rule for the responses of Authorize actions. DescribeSecurityGroupRules replaces Tags, because
+// its responses always have this element.
 func (c *Call) encodeRule(account, group string, r *network.Rule, t tags.Set) model.SecurityGroupRule {
 	out := model.SecurityGroupRule{
 		SecurityGroupRuleId: new(r.ID), GroupId: new(group), GroupOwnerId: new(account), IsEgress: new(r.Egress),
@@ -120,7 +120,7 @@ func (c *Call) encodeRules(account, group string, rules []network.Rule, t tags.S
 	return out
 }
 
-// encodeRevoked returns the form of revoked rules in responses.
+// encodeRevoked converts revoked rules to their API representation.
 func encodeRevoked(group string, rules []network.Rule) []model.RevokedSecurityGroupRule {
 	out := make([]model.RevokedSecurityGroupRule, len(rules))
 	for i := range rules {

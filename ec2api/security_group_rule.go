@@ -91,7 +91,7 @@ func (s *Server) describeRules(
 	return s.network.DescribeRules(ctx, c.Account(), id, egress, specs, byID)
 }
 
-// oneWay returns an error unless a request specifies rules in exactly one of the two ways.
+// oneWay returns an error unless a request specifies rules either by ID or by IpPermissions, but not both.
 func oneWay(param string, byID, byPermission int) error {
 	switch {
 	case byID > 0 && byPermission > 0:

@@ -165,7 +165,8 @@ func (s *Server) copySnapshot(
 	return &model.CopySnapshotResult{SnapshotId: new(p.ID), Tags: encodeTags(tagged)}, nil
 }
 
-// sourceDenial keeps the message of a denial by the source region. It returns other errors, and nil, unchanged.
+// sourceDenial converts a denial by the source region to UnauthorizedOperation, keeping its message. It returns other
+// errors, and nil, unchanged.
 func sourceDenial(err error) error {
 	e, ok := errors.AsType[*errs.E](err)
 	if ok && e.Kind == errs.Invalid && e.Reason == queryerr.UnauthorizedOperation {
@@ -174,8 +175,8 @@ func sourceDenial(err error) error {
 	return err
 }
 
-// copiesFromPeer reports whether a call copies from the paired region. It decides once for each call, so that the
-// authorization and the action mean the same source.
+// copiesFromPeer reports whether a call copies from the paired region. The result is cached on the call, so that
+// authorization and the handler agree on the source.
 func (s *Server) copiesFromPeer(ctx context.Context, c *Call) (bool, error) {
 	if c.Action != "CopySnapshot" && c.Action != "CopyImage" {
 		return false, nil
@@ -190,8 +191,8 @@ func (s *Server) copiesFromPeer(ctx context.Context, c *Call) (bool, error) {
 	return *c.fromPeer, nil
 }
 
-// remoteSource returns nil unless a copy with the given tags comes from the paired region. Any other name of a region
-// stands for this region, unless the server is strict.
+// remoteSource returns the source of a copy from the paired region, or nil for a local copy. given holds the request's
+// tags. Any other SourceRegion is treated as this region, unless StrictRegion is set.
 func (s *Server) remoteSource(ctx context.Context, c *Call, given tags.Set) (*snapshot.Remote, error) {
 	region := c.Input().Get("SourceRegion")
 	switch remote, err := s.copiesFromPeer(ctx, c); {

@@ -37,7 +37,7 @@ func (s *Server) requestSpotInstances(
 	}
 	r.Spot.Capacity = 1
 	r.Templates = []launch.FleetTemplate{{Overrides: []launch.Parameters{maps.Clone(p).Take("LaunchSpecification")}}}
-	delete(p, "LaunchSpecification.UserData") // this is not shown
+	delete(p, "LaunchSpecification.UserData") // user data is never returned in descriptions
 	if r.Count < 1 {
 		return nil, queryerr.Low("instanceCount", r.Count, 1)
 	} else if r.Count > launch.MaxCapacity {

@@ -19,7 +19,8 @@ import (
 func (s *Server) requestSpotFleet(
 	ctx context.Context, c *Call, in *model.RequestSpotFleetRequest,
 ) (*model.RequestSpotFleetResponse, error) {
-	// The fleet acts as its caller and never assumes this role, but policies that guard Spot Fleets by the role hold.
+	// The fleet acts as its caller and never assumes this role, but iam:PassRole is still checked, so that policies
+	// which restrict Spot Fleets by role take effect.
 	role := *in.SpotFleetRequestConfig.IamFleetRole
 	if !strings.HasPrefix(role, "arn:aws:iam::"+c.Account()+":role/") {
 		return nil, invalidSpotFleet("Parameter: SpotFleetRequestConfig.IamFleetRole is invalid.")
@@ -63,7 +64,7 @@ func decodeSpotFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
 		ReplaceUnhealthy: opt.Value(in.ReplaceUnhealthyInstances), ValidFrom: opt.Value(in.ValidFrom),
 		ValidUntil: opt.Value(in.ValidUntil), TerminateOnExpiry: opt.Value(in.TerminateInstancesWithExpiration),
 	}
-	switch policy := p["ExcessCapacityTerminationPolicy"]; strings.ToLower(policy) { // Terraform writes capitals
+	switch policy := p["ExcessCapacityTerminationPolicy"]; strings.ToLower(policy) { // Terraform capitalizes the value
 	case "", "default":
 	case "notermination":
 		spec.KeepExcess = true

@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// action is a row of the action table.
+// action is an entry in the table of EC2 actions.
 type action struct {
 	name string
 	note string // which part is not implemented; empty if none
@@ -37,7 +37,8 @@ type input interface {
 	Common() model.Common
 }
 
-// handle returns the row of an action with the handler h. Like awshttp.NewAction, it is not inlined.
+// handle returns the table entry for an action that decodes and authorizes the request, and then calls h. Like
+// awshttp.NewAction, it is not inlined.
 //
 //go:noinline
 func handle[In input, Out result](name string, h func(context.Context, *Call, In) (Out, error)) action {
@@ -79,13 +80,13 @@ func (c *Call) dryRun(err error) error {
 	return err
 }
 
-// partly returns the row with a note that says which part of the action is not implemented.
+// partly returns the entry with a note that says which part of the action is not implemented.
 func (a action) partly(note string) action {
 	a.note = note
 	return a
 }
 
-// authorizedByCore returns the row of an action whose handler leaves authorization to core.
+// authorizedByCore marks an action whose handler leaves authorization to the core services.
 func (a action) authorizedByCore() action {
 	a.coreAuthorizes = true
 	return a
@@ -105,7 +106,7 @@ func (s *Server) admit(ctx context.Context, c *Call) error {
 // maxTokenLen is the maximum length of a client token, as on AWS.
 const maxTokenLen = 64
 
-// checkCommon checks the common parameters of all actions, as far as the model does not define their limits.
+// checkCommon validates ClientToken, MaxResults and filter names, whose limits the API model does not define.
 func (c *Call) checkCommon() error {
 	if t := c.common.ClientToken; t != nil {
 		if len(*t) > maxTokenLen {
@@ -154,8 +155,7 @@ func (c *Call) checkPage() error {
 	return nil
 }
 
-// table maps the names of actions to their rows. Every action of the model has a row. Without a handler, its run is
-// nil.
+// table maps action names to their entries. Every action in the API model has one; run is nil if it has no handler.
 type table map[string]*action
 
 // newTable returns the action table of s.

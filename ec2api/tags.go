@@ -94,7 +94,7 @@ func (s *Server) describeTags(
 	return &model.DescribeTagsResult{Tags: page, NextToken: next}, nil
 }
 
-// tagSeparator separates the ID of the resource and the key in the ID of a tag.
+// tagSeparator joins the resource ID and the tag key in a tag's pagination ID.
 const tagSeparator = "\x00"
 
 // tagSource returns a source of the account's tags, sorted by resource ID and key.
@@ -151,7 +151,8 @@ func tagsFor(specs []model.TagSpecification, want string, also ...string) (tags.
 	return decodeTagSpecifications(specs).For(want, also...)
 }
 
-// newTags is like tagsFor, with the preset tags, for the resources that stacks can create.
+// newTags is like tagsFor, but adds the reserved tags that ctx carries (see package preset). It is for resources that
+// CloudFormation stacks can create.
 func newTags(ctx context.Context, specs []model.TagSpecification, want string, also ...string) (tags.Set, error) {
 	given, err := tagsFor(specs, want, also...)
 	return given.WithReserved(tags.FromMap(preset.Of(ctx).Tags)), err
@@ -168,7 +169,7 @@ func decodeTagSpecifications(specs []model.TagSpecification) tags.Specifications
 	return out
 }
 
-// encodeTags returns the form of tags in responses. Without tags, the element is omitted.
+// encodeTags converts tags to their API representation. Without tags, the element is omitted.
 func encodeTags(s tags.Set) []model.Tag {
 	if len(s) == 0 {
 		return nil
@@ -197,6 +198,8 @@ func tagMap(list []model.Tag) map[string]string {
 	return m
 }
 
+// tagAction translates a service-independent tag change into a CreateTags or DeleteTags call. It returns "" if the
+// ARN's resource type does not match its ID.
 func tagAction(change awshttp.TagChange) (string, any) {
 	resourceType, id, _ := strings.Cut(change.Resource.Resource, "/")
 	if kind, ok := ids.KindOf(id); !ok || kind.Names().Type != resourceType {

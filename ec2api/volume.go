@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// encodeVolume returns the form of a volume in responses.
+// encodeVolume converts a volume to its API representation.
 func (s *Server) encodeVolume(v *compute.VolumeDescription) model.Volume {
 	out := model.Volume{
 		VolumeId: new(v.ID), Size: new(v.SizeGiB), SnapshotId: new(v.Snapshot), AvailabilityZone: new(v.Zone),
@@ -108,8 +108,8 @@ var volumeStatusFilters = filter.Set[model.VolumeStatusItem]{Fields: filter.Fiel
 	"volume-status.details-status": "VolumeStatus.Details.Status",
 })}
 
-// encodeVolumeStatus returns the status of a volume. It is impaired in the state error, and if it cannot read its
-// snapshot.
+// encodeVolumeStatus returns the status of a volume. It is impaired if it is in the error state, or if it cannot read
+// its snapshot.
 func (s *Server) encodeVolumeStatus(v *records.Volume) model.VolumeStatusItem {
 	out := model.VolumeStatusItem{
 		VolumeId: new(v.ID), AvailabilityZone: new(v.Zone), AvailabilityZoneId: new(s.network.ZoneID(v.Zone)),

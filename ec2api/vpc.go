@@ -95,8 +95,7 @@ func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequ
 	return &model.CreateVpcResult{Vpc: s.newVPC(v, tagged)}, nil
 }
 
-// newVPC returns the form of a VPC in the response to its creation. Its state is "pending", although it is available
-// immediately.
+// newVPC converts a VPC for the response to its creation. Its state is "pending", although it is available immediately.
 func (s *Server) newVPC(v *network.VPC, t tags.Set) *model.Vpc {
 	out := s.encodeVPC(v, t)
 	out.State, out.Tags, out.Ipv6CidrBlockAssociationSet =
@@ -201,7 +200,7 @@ func (s *Server) modifyVpcAttribute(
 	return done(s.network.ModifyVPC(ctx, c.Account(), opt.Value(in.VpcId), change))
 }
 
-// associateVpcCidrBlock adds a range to a VPC.
+// associateVpcCidrBlock adds a CIDR block to a VPC.
 func (s *Server) associateVpcCidrBlock(
 	ctx context.Context, c *Call, in *model.AssociateVpcCidrBlockRequest,
 ) (*model.AssociateVpcCidrBlockResult, error) {
@@ -233,7 +232,7 @@ func (s *Server) associateVpcCidrBlock(
 	}, nil
 }
 
-// disassociateVpcCidrBlock removes a range from a VPC.
+// disassociateVpcCidrBlock removes a CIDR block from a VPC.
 func (s *Server) disassociateVpcCidrBlock(
 	ctx context.Context, c *Call, in *model.DisassociateVpcCidrBlockRequest,
 ) (*model.DisassociateVpcCidrBlockResult, error) {

@@ -51,7 +51,7 @@ func (c *Call) encodeEndpoint(e *network.Endpoint, t tags.Set) *model.VpcEndpoin
 	return out
 }
 
-// addEndpointOptions adds the options that have the same form in both actions.
+// addEndpointOptions copies to c the DNS and subnet options that CreateVpcEndpoint and ModifyVpcEndpoint share.
 func addEndpointOptions(
 	c *network.EndpointChange, dns *model.DnsOptionsSpecification, subnets []model.SubnetConfiguration,
 ) error {
@@ -66,7 +66,7 @@ func addEndpointOptions(
 	return nil
 }
 
-// endpointService returns the service that has a full name, or "".
+// endpointService maps a full endpoint service name to its short name, such as "s3". It returns "" for an unknown name.
 func (s *Server) endpointService(name string) string {
 	for _, service := range network.EndpointServices() {
 		if s.network.EndpointServiceName(service) == name {

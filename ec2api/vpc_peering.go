@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// encodePeering returns the form of a peering in responses. The accepter's blocks are shown only while the peering is
-// active, and the requester's only until the peering ends.
+// encodePeering converts a peering connection to its API representation. The accepter's CIDR blocks are shown only
+// while the peering is active, and the requester's only until the peering ends.
 func (c *Call) encodePeering(p *network.Peering, t tags.Set) *model.VpcPeeringConnection {
 	side := func(account, vpc string, shown, dns bool) *model.VpcPeeringConnectionVpcInfo {
 		info := &model.VpcPeeringConnectionVpcInfo{OwnerId: &account, VpcId: &vpc, Region: &c.srv.cfg.Region}

@@ -25,7 +25,8 @@ func TailConsole(path string, max int) ([]byte, error) {
 	return tail, nil
 }
 
-// SeedConsole makes output the older part of a console log, which a VM may have open.
+// SeedConsole stores earlier output as the rotated part (PATH.0) of a console log. It is safe while a VM has the log
+// open.
 func SeedConsole(path string, output []byte) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {

@@ -29,20 +29,21 @@ var (
 	ErrUnsupported = errors.New("hypervisor: not supported by this driver")
 )
 
-// Driver runs the VMs of one owner on one host. All methods may be called concurrently, also for the same VM.
-// See the package comment for what every driver guarantees.
+// Driver runs the VMs of one owner (an Aureole server) on one host. All methods may be called concurrently, also for
+// the same VM. See the package comment for what every driver guarantees.
 type Driver interface {
 	// Capacity returns the resources of the host, and how it executes guests.
 	Capacity(ctx context.Context) (Capacity, error)
 
-	// Prepare gives emulators access to a directory for disks, kernels and console logs. Each emulator may run as a
-	// user of its own. Their group, and nobody else, gets the permission to traverse the directory and those above it.
+	// Prepare gives emulators (the VMs' QEMU processes) access to a directory for disks, kernels and console logs. Each
+	// emulator may run as a user of its own. Their group, and nobody else, gets the permission to traverse the
+	// directory and those above it.
 	Prepare(ctx context.Context, dir string) error
 	// Share makes a file that several VMs use, such as a backing file, readable for the emulators of those VMs. Only
 	// the owner may write the file, and no other user may read it. Files of a single VM do not need this: libvirt gives
 	// the emulator access to them at each start. Every emulator may connect to a shared socket; see RunsAs.
 	Share(ctx context.Context, file string) error
-	// RunsAs reports whether the emulator of a VM may have a user id.
+	// RunsAs reports whether the named VM's emulator may be running as uid.
 	RunsAs(name string, uid uint32) bool
 
 	// Define defines a VM without starting it. If the name is defined already, the new description replaces the old
@@ -75,8 +76,8 @@ type Driver interface {
 	// Restore defines a VM that is off and starts it, paused, from the state that Save wrote. The VM's first disk
 	// replaces the saved first disk; the other disks must have the saved serials. All disks must have the same content
 	// as when the state was saved. Interfaces that were not saved are attached. Restore returns ErrInvalid if the state
-	// is damaged or does not match s. After an error, or if the call was interrupted, the caller must destroy the VM.
-	// The VM keeps its saved CPUs and board. With a MemoryFile, those must be what Define would give it.
+	// is corrupt or does not match s. After an error, or if the call was interrupted, the caller must destroy the VM.
+	// The VM keeps its saved CPUs and machine type. With a MemoryFile, those must be what Define would give it.
 	Restore(ctx context.Context, s *Spec, r io.Reader) error
 	// Migrate is like Save, but the guest runs until nearly all of the state is written, and is slowed down if it
 	// changes its memory faster than the memory is written. If the emulator would lose some of those changes, the guest
@@ -101,10 +102,10 @@ type Driver interface {
 	// EjectDisk completes a DetachDisk to which the guest has not responded. The guest loses the disk and any data that
 	// it has not written yet. If the call is interrupted, the VM may stay paused.
 	EjectDisk(ctx context.Context, name, serial string) error
-	// EjectNIC is like DetachNIC, but does not ask the guest. It returns ErrUnsupported if the VM's board cannot do
-	// that.
+	// EjectNIC is like DetachNIC, but does not ask the guest. It returns ErrUnsupported if the VM's machine type cannot
+	// do that.
 	EjectNIC(ctx context.Context, name, mac string) error
-	// CloseTap lets a running VM close the tap of a network interface, whose link then stays down. The caller must
+	// CloseTap makes a running VM close the tap of a network interface, whose link then stays down. The caller must
 	// detach the interface afterwards. It is not an error if there is no such interface.
 	CloseTap(ctx context.Context, name, mac string) error
 	// ResizeDisk grows a disk of a running VM to size bytes, and its file if necessary. It returns ErrState if the
@@ -112,29 +113,30 @@ type Driver interface {
 	ResizeDisk(ctx context.Context, name, serial string, size int64) error
 	// LimitDisk sets the throughput limits of a disk, now and for later starts.
 	LimitDisk(ctx context.Context, name, serial string, l Limits) error
-	// Disks returns the files that a VM has open, from the top layer down, by the serials of its disks. A VM that
-	// is off has none. The socket of an export counts as a file.
+	// Disks returns the backing chain of each of a VM's disks, top layer first, keyed by serial. A VM that is off has
+	// none. The socket of an NBD export counts as a file.
 	Disks(ctx context.Context, name string) (map[string][]string, error)
 	// DiskRequests returns how many reads and writes the guest has made on all its disks since its VM started.
 	DiskRequests(ctx context.Context, name string) (int64, error)
-	// FreezeDisks makes a VM that is on write to new layers, on all the disks at one instant. The Path of each disk is
-	// an empty layer, and the first of its Layers is the file that was written so far. Disks that already write to
-	// their Path are skipped.
+	// FreezeDisks takes an atomic external snapshot of the given disks of a VM that is on, redirecting writes to new
+	// overlays (layers). Each disk's Path is the new, empty overlay, and Layers[0] is the file written so far, which is
+	// then frozen (read-only). Disks that already write to their Path are skipped.
 	FreezeDisks(ctx context.Context, name string, disks []Disk) error
-	// FreezeQuiesced is like FreezeDisks, and has the guest agent freeze the file systems for the instant. It waits for
-	// the agent for at most 30 seconds. Without an agent it does nothing and returns ErrUnsupported. After any other
-	// error the disks may or may not be frozen, and the guest needs Thaw.
+	// FreezeQuiesced is like FreezeDisks, and has the guest agent freeze the file systems during the snapshot. It waits
+	// for the agent for at most 30 seconds. Without an agent it does nothing and returns ErrUnsupported. After any
+	// other error the disks may or may not be frozen, and the guest needs Thaw.
 	FreezeQuiesced(ctx context.Context, name string, disks []Disk) error
-	// Thaw has the guest agent thaw the file systems that it has frozen. It returns nil once none can be frozen.
+	// Thaw has the guest agent thaw the file systems that it has frozen. It returns nil once it is certain that none is
+	// still frozen.
 	Thaw(ctx context.Context, name string) error
-	// MergeLayer copies a frozen layer of a VM that is on into the layer below, and removes the frozen layer from the
-	// disk. It does nothing if the disk has no such layer. If ctx is done first, the merge continues until another call
-	// changes the disk.
+	// MergeLayer copies a frozen layer of a VM that is on into the layer below (block commit), and removes the frozen
+	// layer from the disk. It does nothing if the disk has no such layer. If ctx is done first, the merge continues
+	// until another call changes the disk.
 	MergeLayer(ctx context.Context, name, serial, layer string) error
-	// PullDisk copies all data below the top layer of a VM's disk into the top layer, and removes the other files from
-	// the disk. It copies at most rate MiB/s, unless rate is 0. The copied data is durable only once the layer is
-	// frozen. progress is called periodically with the percentage. If ctx is done first, the copying continues until
-	// another call changes the disk.
+	// PullDisk copies all data below the top layer of a VM's disk into the top layer (block pull), and removes the
+	// other files from the disk. It copies at most rate MiB/s, unless rate is 0. The copied data is durable only once
+	// the layer is frozen. progress is called periodically with the percentage. If ctx is done first, the copying
+	// continues until another call changes the disk.
 	PullDisk(ctx context.Context, name, serial string, rate int, progress func(percent int)) error
 	// ForgetKey makes the hypervisor forget the key of a disk that no VM uses any more. It is not an error if the
 	// hypervisor has no such key.
@@ -238,7 +240,8 @@ type VM struct {
 	ByHost bool
 }
 
-// Hardware is what a guest sees of its host, and has to find again when it is restored. It may be stored as JSON.
+// Hardware is the host-dependent virtual hardware of a VM, which must be the same when it is restored. It may be stored
+// as JSON.
 type Hardware struct {
 	Accel       Accel
 	MachineType string
@@ -276,7 +279,7 @@ type Event struct {
 	Time   time.Time
 }
 
-// Capacity is what the host has for VMs.
+// Capacity describes the host's resources for VMs.
 type Capacity struct {
 	VCPUs      int    // online CPUs of the host
 	Memory     int64  // total memory of the host in bytes

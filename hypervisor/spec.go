@@ -19,7 +19,7 @@ const (
 	MaxDisks   = 26
 	MaxNICs    = 15
 	MaxCmdline = 2048
-	// MaxVariables is the size of the largest store of UEFI variables, which is that of ARM.
+	// MaxVariables is the maximum size of a UEFI variable store. ARM's is the largest.
 	MaxVariables = 64 << 20
 	// MaxSerial is the maximum length of a virtio disk's serial.
 	MaxSerial = 20
@@ -32,7 +32,7 @@ type Spec struct {
 	Name string
 	// UUID is the UUID that the guest reads from its firmware. [UUIDFor] derives one from a name.
 	UUID string
-	// Account describes which VMs share a control group, and with it a share of the host's CPUs. It may be empty.
+	// Account selects the VM's cgroup: the VMs of one account split one share of the host's CPUs. It may be empty.
 	Account string
 	// VCPUs is the number of virtual CPUs.
 	VCPUs int
@@ -42,11 +42,11 @@ type Spec struct {
 	Nested bool
 	// Memory is the memory size in bytes, a multiple of 1 MiB.
 	Memory int64
-	// MemoryFile, if set, is the absolute path of a file of the size Memory that holds the memory. After Start the VM
-	// writes to it, and Save leaves the memory out. After Restore the VM keeps its changes to itself, so many can
-	// share the file.
+	// MemoryFile, if set, is the absolute path of a file of Memory bytes that backs the guest's RAM. After Start the VM
+	// writes to it, and Save leaves the memory out. After Restore the VM maps it copy-on-write, so many VMs can share
+	// the file.
 	MemoryFile string
-	// AllPorts lets the running VM take up to MaxDisks disks, instead of only a few more than it starts with.
+	// AllPorts reserves hot-plug ports for up to MaxDisks disks, instead of only a few more than it starts with.
 	AllPorts bool
 	// Identity is the hardware information in the firmware.
 	Identity Identity
@@ -84,8 +84,8 @@ type Boot struct {
 	Cmdline string
 	// UEFI selects UEFI firmware instead of BIOS. The host must have OVMF.
 	UEFI bool
-	// Variables is the firmware's store of variables, as Driver.Variables has returned it. A VM that has a store keeps
-	// its own until it is undefined. Empty means the firmware's defaults.
+	// Variables is the initial UEFI variable store, as returned by Driver.Variables. A VM that already has one keeps it
+	// until it is undefined. Empty means the firmware's defaults.
 	Variables []byte
 }
 
@@ -109,7 +109,7 @@ type Disk struct {
 	NBD *NBD
 	// Format is the format of the content. An NBD export is raw.
 	Format Format
-	// Layers are the frozen QCOW2 files of this disk between Path and Backing, from the top down.
+	// Layers are the frozen (read-only) QCOW2 overlays of this disk between Path and Backing, from the top down.
 	Layers []string
 	// Through, unless it is empty, is the socket of an NBD server through which Path and Layers are opened, as exports
 	// with those names. Each write of the guest is flushed. If the server fails, the VM is paused, as described at NBD.
@@ -171,8 +171,8 @@ type NIC struct {
 	MAC string
 	// MTU is the MTU that the guest is told. 0 means none.
 	MTU int
-	// Queues is the number of pairs of queues. 0 means 1. The tap must be a multiqueue tap if and only if it is more.
-	// A restored interface must have as many as it had.
+	// Queues is the number of RX/TX queue pairs. 0 means 1. The tap must be a multiqueue tap if and only if Queues is
+	// above 1. A restored interface must have as many as it had.
 	Queues int
 }
 

@@ -15,28 +15,30 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// Sharing the tables of tracked connections
+// Fair sharing of the conntrack tables
 //
 // The kernel tracks a limited number of connections in each namespace, and refuses new ones when a table is full. All
 // instances of a network share its table. All accounts share the table of the host, and the host needs it too.
 //
 // The kernel can count connections by sender (ct count), but then walks the list of a sender's connections for each new
 // one. So this process counts instead. It reads the size of each table several times a second, which costs one system
-// call. Only a table that is large enough for an owner to have reached its limit is read in full: a census.
+// call. Only a table that is large enough for an owner to have reached its limit is scanned in full; such a scan is
+// called a census. An owner is an instance in a network's table, and an account in the host's table.
 //
-//   - A connection counts for the guest that began it. If no guest here did, it counts for the guest that has accepted
-//     it. So packets that nobody replies to do not use up the limit of their target; the kernel evicts their entries.
+//   - A connection is charged to the guest that opened it. If no guest here did, it is charged to the guest that has
+//     accepted it. So packets that nobody replies to do not use up the limit of their target; the kernel evicts their
+//     entries.
 //   - An owner at its limit gets no new connections, and keeps those that it has.
-//   - An owner can pass its limit between two counts. If the guests then hold more than their budget, the census
-//     deletes what owners have above the limit.
+//   - An owner can exceed its limit between two counts. If the guests then hold more than their budget, the census
+//     deletes each owner's excess entries.
 
 const (
 	// defaultConnections is the size of the tables if the kernel has no limit. It is the kernel's usual default.
 	defaultConnections = 262_144
 	// countInterval is the time between two readings of the size of a table.
 	countInterval = 200 * time.Millisecond
-	// A census is repeated after censusInterval at the latest, and after urgentInterval if the size of the table hides
-	// changes or an owner waits for capacity.
+	// A census is repeated after censusInterval at the latest, and after urgentInterval if the table has reached the
+	// guests' budget, or has shrunk while an owner is at its limit.
 	censusInterval, urgentInterval = 10 * time.Second, time.Second
 )
 
@@ -46,9 +48,9 @@ func budget(size int) int { return size * 3 / 4 }
 // allowance returns how many connections an instance may have in its network's table.
 func allowance(size int) int { return size / 4 }
 
-// share returns how many connections an account may have in the host's table: as many as stay free of the budget once
-// no account has more. So one account gets half of the budget, two get a third each, and another account can still
-// begin.
+// share returns the per-account connection limit for the host's table. It is chosen so that, with every account capped
+// at the limit, one more share of the budget stays free. So one busy account gets half of the budget, two get a third
+// each, and a new account can still connect.
 func share(size int, used map[string]int) int {
 	free, left := budget(size), len(used)
 	for _, n := range slices.Sorted(maps.Values(used)) {
@@ -60,7 +62,7 @@ func share(size int, used map[string]int) int {
 	return free / (left + 1)
 }
 
-// census holds what is known of one table. Only the goroutine that watches the table uses it.
+// census holds the monitoring state of one conntrack table. Only the goroutine that watches the table uses it.
 type census struct {
 	counter link.FlowCounter
 	kind    string // kind of the owners, for the log
@@ -92,12 +94,12 @@ func (c *census) due(size, floor int) (bool, error) {
 
 // sharing describes how the entries of a table are divided.
 type sharing struct {
-	owner   func(netip.Addr) string // returns an empty string for the addresses of others
+	owner   func(netip.Addr) string // returns "" for an address without an owner
 	limit   func(used map[string]int) int
 	setFull func(owners map[string]bool) error
 }
 
-// ownerOf returns for whom a connection counts, or an empty string. owner returns the owner of an address.
+// ownerOf returns the owner that a connection is charged to, or an empty string. owner returns the owner of an address.
 func ownerOf(f link.Flow, owner func(netip.Addr) string) string {
 	if sender := owner(f.Src); sender != "" || !f.Assured {
 		return sender
@@ -121,7 +123,7 @@ func countByOwner(table *link.FlowTable, owner func(netip.Addr) string) (used ma
 	return used, total, err
 }
 
-// take counts the connections of a table by their owners, and enforces the limit.
+// take runs a census: it counts a table's connections per owner and enforces the limit.
 func (h *Host) take(c *census, table *link.FlowTable, size int, s sharing) error {
 	used, total, err := countByOwner(table, s.owner)
 	if err != nil {
@@ -150,7 +152,7 @@ func (h *Host) take(c *census, table *link.FlowTable, size int, s sharing) error
 	})
 }
 
-// tableSize returns the number of entries of each table.
+// tableSize returns the capacity of each conntrack table.
 func (h *Host) tableSize() int {
 	if h.cfg.Connections > 0 {
 		return h.cfg.Connections
@@ -273,7 +275,7 @@ func (n *network) remaining(i Interface) (ofInstance, ofAccount int, _ error) {
 	}
 	size, account := h.tableSize(), v.network.account()
 	has := accounts[account]
-	accounts[account] = size // its share if it takes all that it can get
+	accounts[account] = size // compute the share as if the account's demand were unlimited
 	return allowance(size) - instances[i.instance()], share(size, accounts) - has, nil
 }
 

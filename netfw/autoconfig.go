@@ -20,7 +20,7 @@ const (
 	// routerLifetime is how long guests keep their IPv6 default route while the server is down.
 	routerLifetime    = 18 * time.Hour
 	advertiseInterval = time.Minute
-	// dhcpCost is how many packets of packetRate a DHCPv6 message counts for.
+	// dhcpCost is the number of packets that one DHCPv6 message is charged against the packetRate limit.
 	dhcpCost = 50
 )
 
@@ -119,7 +119,7 @@ func (n *network) respond(s *link.GuestSocket, index int, p link.Packet) {
 func (n *network) advertise(ctx context.Context, s *link.GuestSocket) {
 	tick := time.NewTicker(advertiseInterval)
 	defer tick.Stop()
-	var told map[int]bool // keyed by link index
+	var told map[int]bool // taps that were sent an advertisement, by link index
 	for due := false; ; {
 		v, now := n.view.Load(), map[int]bool{}
 		for index, id := range v.byIndex {

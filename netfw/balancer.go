@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// balancerGuest is the guest of all interfaces with the same Balancer: a namespace for the load balancer's proxy,
-// behind veth pairs that have the names of the taps.
+// balancerGuest is the network namespace of a load balancer's proxy. It takes the place of a VM for all interfaces with
+// the same Balancer, and is attached by veth pairs that are named like taps.
 type balancerGuest struct {
 	ns     *link.Namespace
 	table  *nft.Table
@@ -23,7 +23,7 @@ type balancerGuest struct {
 	blocks []netip.Prefix
 }
 
-// balancerNamespace replaces a resource id in the name of a load balancer's namespace.
+// balancerNamespace returns the load balancer's part of its namespace name, which is used in place of a resource id.
 func balancerNamespace(id string) string { return "lb" + path.Base(id) }
 
 // ensureBalancers creates, changes and removes the namespaces of load balancers.
@@ -119,7 +119,7 @@ func (h *Host) withBalancer(networkID, id string, f func(*network, *balancerGues
 }
 
 // InBalancer calls f in the namespace of an applied load balancer. The sockets and processes that f creates stay there,
-// and must name their source address. f must be quick, because the network cannot change meanwhile.
+// and must bind an explicit source address. f must be quick, because the network cannot change meanwhile.
 func (h *Host) InBalancer(networkID, id string, f func() error) error {
 	return h.withBalancer(networkID, id, func(_ *network, g *balancerGuest) error { return g.ns.Do(f) })
 }

@@ -31,7 +31,7 @@ const MaxVNI = 1<<24 - 1
 // publicVNI identifies the overlay that carries packets for the public addresses of other hosts.
 const publicVNI = 0
 
-// maxClosed is the number of addresses in Cluster.Closed.
+// maxClosed is the maximum number of addresses in Cluster.Closed.
 const maxClosed = 1 << 20
 
 // cluster is the applied Cluster. Its lock is taken before those of the Host.
@@ -89,7 +89,8 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 	return errors.Join(err, h.announce())
 }
 
-// admit lets the given hosts send to this one. The rules are in effect before a VXLAN socket is opened.
+// admit installs the firewall rules that accept overlay traffic from the given hosts. The rules are in effect before a
+// VXLAN socket is opened.
 func (h *Host) admit(ctx context.Context, want Cluster) error {
 	rules := &nft.Cluster{Self: want.Self, Port: OverlayPort, Hosts: map[netip.Addr]net.HardwareAddr{}}
 	for _, a := range want.Hosts {
@@ -175,7 +176,7 @@ func (c *cluster) closeTunnel() {
 	}
 }
 
-// closeCluster stops announcing, and encrypting unless the kernel does that.
+// closeCluster stops announcing public addresses and closes the tunnel. A kernel WireGuard tunnel keeps working.
 func (h *Host) closeCluster() error {
 	h.cluster.Lock()
 	defer h.cluster.Unlock()

@@ -18,7 +18,7 @@ import (
 type Connection = link.Connection
 
 // Connections returns the tracked connections of an applied interface, for Track on the host that its guest moves to.
-// A packet that got no reply is no connection.
+// Unreplied conntrack entries are omitted.
 func (h *Host) Connections(ctx context.Context, networkID, iface string) ([]Connection, error) {
 	n, i, err := h.find(networkID, iface)
 	if err != nil {
@@ -35,14 +35,14 @@ func (h *Host) Connections(ctx context.Context, networkID, iface string) ([]Conn
 	return all, err
 }
 
-// ownHalf returns a connection through a network load balancer as the interface's host tracks it if the load balancer
-// is on another host. Other connections are left unchanged.
+// ownHalf reduces a connection through a network load balancer to the leg that the interface's host would track if the
+// load balancer were on another host. Other connections are unchanged.
 func (i *Interface) ownHalf(c Connection) Connection {
 	switch {
 	case !c.Balancer.IsValid():
 	case slices.ContainsFunc(i.Addresses, func(a Address) bool { return a.IP == c.ReplySrc.Addr() }):
 		c.Src, c.Dst = c.ReplyDst, c.ReplySrc
-	case c.Dst == c.ReplySrc: // the half of the target
+	case c.Dst == c.ReplySrc: // the target's leg, which is not this interface's
 		return Connection{}
 	default:
 		c.ReplySrc, c.ReplyDst, c.Balancer = c.Dst, c.Src, netip.Addr{}
@@ -50,9 +50,9 @@ func (i *Interface) ownHalf(c Connection) Connection {
 	return c
 }
 
-// Track continues the connections that an applied interface had on another host: their packets pass as established,
-// whichever side sends first. It skips connections of addresses that the interface does not have. It takes the others
-// in their order, as far as the allowance of the instance and the share of its account reach.
+// Track imports the conntrack entries that an applied interface had on another host, so that their packets pass as
+// established, whichever side sends first. It skips connections of addresses that the interface does not have. It
+// imports the others in order, until the instance or its account reaches its connection limit.
 func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connection) error {
 	n, i, err := h.find(networkID, iface)
 	if err != nil {
@@ -76,7 +76,7 @@ func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connect
 			return fmt.Errorf("%w: connection from %s to %s", ErrInvalid, c.Src, c.Dst)
 		}
 		if n.balancing.listeners[cmp.Or(c.Balancer, c.Dst.Addr())] != nil {
-			continue // the host of a load balancer has the whole connection
+			continue // the load balancer's host already tracks the whole connection
 		}
 		toPublic := c.Dst != c.ReplySrc || !v4 && !n.view.Load().network.contains(c.Src.Addr())
 		if !i.owns(c) || len(inside) >= ofInstance || toPublic && len(outside) >= ofAccount {

@@ -16,7 +16,7 @@ import (
 )
 
 // Endpoint is a listener for the connections that guests make to EndpointAddr. Its sockets are inside the networks, so
-// it opens nothing of the host.
+// it exposes no port on the host.
 //
 // A guest needs a public address and a route to an internet gateway, a default route to a public NAT gateway, or a
 // VPC endpoint; and its groups and its ACL must allow the connection. Connections have a method Origin()
@@ -34,7 +34,7 @@ func NewEndpoint(cfg EndpointConfig) *Endpoint {
 	e := &Endpoint{
 		cfg: cfg, limits: newGuestLimits(cfg.Connections), conns: make(chan net.Conn), closed: make(chan struct{}),
 	}
-	e.limits.perInstance = cmp.Or(cfg.Connections, defaultSockets) // only its share limits an instance
+	e.limits.perInstance = cmp.Or(cfg.Connections, defaultSockets) // no fixed cap; only fair sharing limits an instance
 	e.close = sync.OnceFunc(func() { close(e.closed) })
 	return e
 }
@@ -100,9 +100,9 @@ type endpointConn struct {
 // Origin returns where the connection comes from.
 func (c *endpointConn) Origin() Origin { return c.origin }
 
-// RemoteAddr returns the guest's public address, because tenants choose their private ones. A guest without one gets
-// an address in the reserved block 100::/8 (RFC 4291) that follows from the id of its interface, and so is no other
-// client's address.
+// RemoteAddr returns the guest's public address, because tenants choose their private ones. A guest without one gets an
+// address in the reserved block 100::/8 (RFC 4291) that is derived from its interface id, so it does not collide with
+// another client's.
 func (c *endpointConn) RemoteAddr() net.Addr {
 	addr := c.origin.Public
 	if !addr.IsValid() {
@@ -151,7 +151,8 @@ func (n *network) serveEndpoint(socket net.Listener) {
 	}, func() { cancel(); _ = socket.Close() })
 }
 
-// addEndpointClient reads the view under the lock, so that cutEndpointClients sees every connection of an older view.
+// addEndpointClient determines the origin of an accepted connection and registers it. It reads the view under the lock,
+// so that cutEndpointClients sees every connection admitted under an older view.
 func (n *network) addEndpointClient(accepted *guestConn) *endpointConn {
 	all, from := &n.endpointClients, accepted.RemoteAddr()
 	c := &endpointConn{guestConn: accepted, clients: all}

@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// Flows returns what the firewall has counted since the last call, even while no process ran. The result has the id of
-// each interface that has had FlowLog since then, even without flows. Remove discards the counts.
+// Flows returns the flow log counts since the last call, including traffic while the server was down. The result has an
+// entry for each interface that has had FlowLog set since then, even if it had no flows. Remove discards the counts.
 func (h *Host) Flows(ctx context.Context, networkID string) (map[string]InterfaceFlows, error) {
 	n, err := h.network(networkID, false)
 	if err := cmp.Or(err, ctx.Err()); err != nil {

@@ -52,9 +52,10 @@ func byAddress[V any](m map[netip.Addr]V, a netip.Addr) V {
 }
 
 // endFlows deletes the tracked connections of addresses that now belong to another tap or are translated differently.
-// previous lists the taps before the change. For a network of an earlier process they are unknown, and that process may
-// have been killed before it deleted connections, so endFlows then deletes the connections that could not begin under
-// the current rules. An interface that moves to another host keeps its connections with the guests that stay.
+// previous lists the taps before the change. If adopts is set, the network was left by an earlier process. The previous
+// taps are then unknown, and that process may have been killed before it deleted connections, so endFlows then deletes
+// the connections that could not begin under the current rules. An interface that moves to another host keeps its
+// connections with the guests that stay.
 func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChanged bool) error {
 	if !adopts && !remoteChanged && !n.staleFlows && len(previous) == len(n.taps) &&
 		(len(previous) == 0 || &previous[0] == &n.taps[0]) {
@@ -144,7 +145,7 @@ func (n *network) local(want *Network) []netip.Addr {
 type holder struct{ network, account string }
 
 // hold records the public addresses of a network, and deletes the host's tracked connections of those that the network
-// no longer has. They would otherwise stay for up to five days, and count for nobody.
+// no longer has. They would otherwise stay for up to five days, and be charged to no account.
 func (h *Host) hold(of holder, public map[netip.Addr]bool) error {
 	lost := map[netip.Addr]bool{}
 	h.allocate.Lock()
@@ -195,7 +196,7 @@ func (h *Host) acrossHosts() (func(a, other netip.Addr) bool, error) {
 }
 
 // endPublicFlows deletes the host's tracked connections of some addresses. An address that may have moved to another
-// host keeps those with this host and its guests.
+// host keeps its connections to this host and its guests.
 func (h *Host) endPublicFlows(lost map[netip.Addr]bool) error {
 	across, err := h.acrossHosts()
 	if err != nil {

@@ -46,7 +46,7 @@ func (k guestKey) ofInstance() guestKey {
 	return guestKey{account: k.account, instance: "of " + k.instance}
 }
 
-// bucket holds how much of a second's rate has been used.
+// bucket is a token bucket whose capacity is one second of its rate.
 type bucket struct {
 	used float64
 	seen time.Time
@@ -54,10 +54,10 @@ type bucket struct {
 
 // guestLimits enforces the limits of all guests.
 type guestLimits struct {
-	perInstance int // the most sockets of an instance
+	perInstance int // maximum sockets per instance
 
 	mu      sync.Mutex
-	free    int              // sockets
+	free    int              // number of unused sockets
 	sockets map[guestKey]int // socket counts per account and per instance
 	buckets map[guestKey]bucket
 	sweep   time.Time // when unused buckets are removed next
@@ -85,7 +85,7 @@ func (l *guestLimits) forward(k guestKey, tcp bool) (leave func(), ok bool) {
 	return l.open(k)
 }
 
-// take takes tokens from a bucket that holds those of one second, and reports whether it had enough.
+// take removes tokens from k's token bucket, which holds one second's worth, and reports whether there were enough.
 func (l *guestLimits) take(k guestKey, tokens, rate float64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,7 +109,7 @@ func (l *guestLimits) open(k guestKey) (leave func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	free, account, instance := l.free-1, l.sockets[k.ofAccount()]+1, l.sockets[k.ofInstance()]+1
-	// The account could take half of the difference before it holds more than is free.
+	// (free-account)/2 is how many more sockets the account could open before it holds more than remain free.
 	if free < 0 || account > max(free, 1) || instance > max(min((free-account)/2, l.perInstance), 1) {
 		return nil, false
 	}

@@ -18,8 +18,8 @@ type Config struct {
 	// Prefix is the beginning of all names that the host uses: two or three lower case letters or digits, with a letter
 	// first. Two nodes that share a kernel need different prefixes. Empty means au.
 	Prefix string
-	// Owner is the id of the server, which its namespaces carry. Open refuses a prefix under which the guests of
-	// another owner run.
+	// Owner is the id of the server, which is recorded in its namespaces. Open refuses a prefix under which the guests
+	// of another owner run.
 	Owner string
 	// HasGuests indicates that guests of the owner are running. Only then does the Host take over the guests in
 	// namespaces that carry no owner, as older versions made them.
@@ -46,24 +46,23 @@ type Config struct {
 	// Services lists the ports of the host that guests may reach, such as the API endpoint. All others are closed to
 	// them.
 	Services []Service
-	// Barrier returns what guests must not connect to, without Services and Hosts. Verify follows its changes. It must
-	// be quick. Nil closes only the hosts.
+	// Barrier returns the destinations that guests must not reach. The Host fills in its Services and Hosts fields, and
+	// Verify picks up changes. It must be fast. Nil blocks only the hosts themselves.
 	Barrier func() Barrier
-	// Firewalls describes what the Host does about the firewalls that other programs keep on the host. Empty means
-	// nothing.
+	// Firewalls selects how the Host treats third-party firewalls such as Docker's or ufw. Empty leaves them alone.
 	Firewalls hostfw.Mode
 	// Isolated disconnects networks from the host and so from each other: they get no uplink.
 	Isolated bool
 	// TunnelKey turns on the encryption of packets between hosts. It is the X25519 key of this host alone; see
 	// Cluster.Keys. nil means no encryption.
 	TunnelKey *ecdh.PrivateKey
-	// TunnelInProcess encrypts as on a kernel without WireGuard.
+	// TunnelInProcess forces userspace encryption, as on a kernel without WireGuard.
 	TunnelInProcess bool
 	// Sockets is the maximum number of connections of all guests, including the sockets that are used to serve their
 	// requests. Zero means 4096.
 	Sockets int
-	// Connections is the size of the tables of tracked connections, from which the limits of instances and accounts
-	// follow. Zero means the kernel's nf_conntrack_max.
+	// Connections is the conntrack table size, from which per-instance and per-account limits are derived. Zero means
+	// the kernel's nf_conntrack_max.
 	Connections int
 	// Log receives errors that no method can return. Nil discards them.
 	Log *slog.Logger

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// This file has the types in the methods of a Host, which other packages use on every system.
+// This file declares the types in Host's method signatures, which other packages need on every operating system.
 
 // Errors of a Host. Returned errors wrap them.
 var (
@@ -54,14 +54,14 @@ type Cluster struct {
 	Hosts []netip.Addr
 	// Keys holds the public keys of Hosts. With Config.TunnelKey, no packet passes to or from a host without a key.
 	Keys map[netip.Addr][32]byte
-	// Closed holds the first and the last address of ranges with further addresses of hosts, at most 1<<20 in all.
-	// Guests can reach only the same services there as on this host.
+	// Closed lists further host addresses as inclusive ranges, at most 1<<20 addresses in all. At those addresses,
+	// guests can reach only the same services as on this host.
 	Closed [][2]netip.Addr
 	// Public maps the public addresses on other hosts to those hosts.
 	Public map[netip.Addr]netip.Addr
-	// Relays maps blocks of public addresses to Self or to one of Hosts. That host has all addresses of the block in
-	// its Public, and gets the packets for those that this host lacks. A block that overlaps a subnet of this host is
-	// ignored.
+	// Relays maps blocks of public addresses to a relay host, which is Self or one of Hosts. The relay knows the
+	// location of every address in the block, and this host sends it the packets for addresses missing from its own
+	// Public. A block that overlaps a subnet of this host is ignored.
 	Relays map[netip.Prefix]netip.Addr
 	// MayHaveMoved is called before each ARP reply for a public address of this host. It reports that the address may
 	// have moved without this host's knowledge. Nil means never.
@@ -119,12 +119,11 @@ type Findings struct {
 	// Unplugged lists the ids of the interfaces for which Connected reports false. Their guests may be starting or
 	// stopping. A guest that runs needs a new tap.
 	Unplugged []string
-	// Blocked describes which packets of guests a firewall of another program stops, and how to cure that. It may be
-	// empty.
+	// Blocked describes the guest traffic that a third-party firewall drops, and how to fix it. It may be empty.
 	Blocked string
 }
 
-// Loss is something that was in effect and that another program has removed or changed.
+// Loss describes configuration drift: applied kernel state that another program has removed or changed.
 type Loss struct {
 	// Network is the id of the network whose next Apply repairs the loss. It is empty for an object of the host as a
 	// whole, which Verify repairs.
@@ -133,7 +132,8 @@ type Loss struct {
 }
 
 // Flow counts the packets of one direction of a connection that got the same verdict at one interface. A packet is
-// rejected if a group or an ACL drops it. One that they let leave is accepted, even if no route takes it.
+// rejected if a group or an ACL drops it. An outbound packet that they allow counts as accepted, even if it has no
+// route.
 type Flow = nft.Flow
 
 // InterfaceFlows holds the flows of an interface.
@@ -173,7 +173,8 @@ type Origin struct {
 	// Endpoint is the id of the gateway endpoint that the guest's subnet has a route to, or else
 	// Network.InterfaceEndpoint.
 	Endpoint string
-	// Direct indicates that the guest has connected to one of Network.Endpoints, whose id Endpoint is instead.
+	// Direct indicates that the guest has connected to one of Network.Endpoints. Endpoint then holds that endpoint's
+	// id.
 	Direct bool
 	// Public is the guest's public address, or else that of its NAT gateway.
 	Public netip.Addr

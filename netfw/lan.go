@@ -16,7 +16,8 @@ import (
 
 // LANs returns the IPv4 subnets of a host that overlap the pool. There, guests appear under their public addresses.
 func (c *Config) LANs(t *link.Topology) []link.Subnet {
-	// The default pool is in this range. So is the link to some providers, where no address is the operator's.
+	// The default pool is in the carrier-grade NAT range. Some providers also use that range for the host's uplink,
+	// where the operator owns no addresses.
 	carrierNAT := netip.MustParsePrefix("100.64.0.0/10")
 	return slices.DeleteFunc(slices.Clone(t.Subnets), func(s link.Subnet) bool {
 		return s.Addr().Is6() || !slices.ContainsFunc(c.Pool, s.Overlaps) || c.Masquerade && s.Overlaps(carrierNAT)
@@ -38,7 +39,8 @@ func (h *Host) followTopology() (*link.Topology, error) {
 	return t, nil
 }
 
-// withoutTaken returns public addresses without those of the host and its routers, which a route would cut off.
+// withoutTaken filters out public addresses that the host or its routers use. Routing those to a guest would make their
+// owner unreachable.
 func withoutTaken[V any](h *Host, public map[netip.Addr]V) map[netip.Addr]V {
 	for _, a := range h.topology.Load().Taken() {
 		if _, ok := public[a]; ok {
@@ -50,7 +52,8 @@ func withoutTaken[V any](h *Host, public map[netip.Addr]V) map[netip.Addr]V {
 	return public
 }
 
-// announce makes the host attract the packets for the public addresses of its networks. The caller holds h.allocate.
+// announce makes the host reply to ARP and neighbour discovery for the public addresses of its networks. The caller
+// holds h.allocate.
 func (h *Host) announce() error {
 	t, clustered := h.topology.Load(), h.cluster.mayHaveMoved.Load() != nil
 	subnets, fallback4, fallback6 := t.Subnets, cmp.Or(h.clusterInterface, t.Default4),

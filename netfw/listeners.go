@@ -19,16 +19,16 @@ func (l *Listener) keeps(target netip.AddrPort) bool {
 	return keep || !named && l.KeepOthers || slices.Contains(l.Targets, target)
 }
 
-// balancing holds the listeners of a network, and what follows from them. Its maps are by the address of a load
-// balancer's interface, unless they say otherwise.
+// balancing holds a network's load balancer listeners and the state derived from them. Unless noted, its maps are keyed
+// by the address of a load balancer's interface.
 type balancing struct {
 	listeners map[netip.Addr][]Listener
 	remote    map[netip.Addr]bool
 	// keyed by target: the load balancers from which it may have connections
 	reached map[netip.Addr]map[netip.Addr]bool
 	checked bool // the tracked connections agree with listeners and remote
-	// hops holds the next hops, without their link, by an id of their own. hopOf has that id for each target on another
-	// host.
+	// hops holds the next hops, with Link unset, keyed by a synthetic id. hopOf maps a load balancer and a target on
+	// another host to that id.
 	hops  map[string]link.NextHop
 	hopOf map[[2]netip.Addr]string
 }
@@ -48,7 +48,7 @@ func (n *network) setListeners(want *Network) (err error) {
 			remote[a], b.hops[a.String()] = true, link.NextHop{Addr: a}
 		}
 	}
-	if b.listeners == nil { // endFlows deletes what an earlier process has left of other load balancers
+	if b.listeners == nil { // first call; endFlows deletes the flows of load balancers that no longer exist
 		b.checked = len(listeners)+len(remote) == 0
 	} else if !maps.Equal(b.remote, remote) || !reflect.DeepEqual(b.listeners, listeners) {
 		b.checked = false
@@ -88,7 +88,7 @@ func (b *balancing) reachTargets() {
 // addHops adds a next hop from each load balancer to each host of its targets.
 func (b *balancing) addHops(remote []Remote) {
 	slots := map[int]netip.Addr{}
-	slotOf := func(host netip.Addr) int { // follows from the address, so that a restart changes nothing
+	slotOf := func(host netip.Addr) int { // derived from the address, so it is stable across restarts
 		slot := int(binary.BigEndian.Uint32(host.AsSlice()) % link.BalancerSlots)
 		for tries := 0; cmp.Or(slots[slot], host) != host && tries < link.BalancerSlots; tries++ {
 			slot = (slot + 1) % link.BalancerSlots
@@ -164,7 +164,7 @@ func (n *network) endBalancedFlows() error {
 }
 
 // Balanced returns the counters of the load balancers of an applied network, by Interface.Balancer. It reads all
-// tracked connections of the network, and on the way ends those that have been idle for too long.
+// tracked connections of the network, and also deletes those that have been idle for too long.
 func (h *Host) Balanced(networkID string) (map[string]Balanced, error) {
 	n, err := h.network(networkID, false)
 	if err != nil {

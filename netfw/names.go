@@ -25,7 +25,7 @@ func tail(id string, n int) string {
 // uplinkName returns the name of a network's uplink in the host's namespace.
 func uplinkName(prefix, network string) string { return prefix + "u" + tail(network, 14-len(prefix)) }
 
-// publicOverlayName returns the name of the link to the public addresses on other hosts. The host's rules take it for
+// publicOverlayName returns the name of the link to the public addresses on other hosts. The host's rules treat it as
 // an uplink.
 func publicOverlayName(prefix string) string { return prefix + "uhosts" }
 

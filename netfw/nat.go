@@ -12,9 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// natGateway is the guest of an interface with NATGateway: a namespace behind a veth pair that has the name of the
-// interface's tap. So the ACL and the routes of its subnet, its public addresses and its flow logs work as they do for
-// any other guest.
+// natGateway implements a NAT gateway. It takes the place of a VM on the gateway's interface, as a namespace behind a
+// veth pair that has the name of the interface's tap. So the ACL and the routes of its subnet, its public addresses and
+// its flow logs work as they do for any other guest.
 type natGateway struct {
 	ns        *link.Namespace
 	table     *nft.Table

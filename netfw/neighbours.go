@@ -49,7 +49,8 @@ func (h *Host) followRules(events *nft.Events) {
 	}
 }
 
-// restoreOutside leaves the report of a loss, and any error that lasts, to the next Verify.
+// restoreOutside reinstalls the host's nftables table if another program has changed it. The next Verify reports the
+// change, and any error that persists.
 func (h *Host) restoreOutside() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -63,8 +64,8 @@ func (h *Host) restoreOutside() {
 }
 
 // Purge removes all that servers with a prefix have left on the host: namespaces, links, tables, routes, routing rules,
-// proxy ARP, borrowed forwarding, and the ways through the firewalls of other programs. It fails as Open does if the
-// prefix is in use by another server than owner. It is idempotent.
+// proxy ARP, IP forwarding that was enabled only for guests, and rules added to third-party firewalls. It fails as Open
+// does if the prefix is in use by another server than owner. It is idempotent.
 func Purge(ctx context.Context, prefix, owner string) error {
 	h, err := Open(ctx, Config{Prefix: prefix, Owner: owner})
 	if err != nil {
@@ -74,7 +75,8 @@ func Purge(ctx context.Context, prefix, owner string) error {
 		return strings.HasPrefix(h.inherited[a], h.cfg.Prefix+"u")
 	})
 	_, sweepErr := h.Sweep(ctx) // no network is applied, so everything is a leftover
-	// Sweep finds the forwarding only by the table, and the routing rule only by the tunnel. Either may be gone.
+	// Sweep disables forwarding only if it finds the nftables table, and removes the routing rule only if it finds the
+	// tunnel. Either may already be gone.
 	err = errors.Join(err, sweepErr, link.ReturnForwarding())
 	if used, usedErr := link.HasUplinks(); usedErr == nil && !used {
 		err = errors.Join(err, link.DeleteTunnel(tunnelName(h.cfg.Prefix), OverlayPort))

@@ -27,7 +27,7 @@ type network struct {
 	ns      *link.Namespace
 	table   *nft.Table
 	ready   bool                 // the namespace is set up, and links of an earlier process have been handled
-	damaged bool                 // Verify has found a loss, so the router is to be configured again
+	damaged bool                 // Verify found external changes, so the router must be reconfigured
 	router  *Network             // the settings that the router was last configured with
 	plugged map[string]Interface // keyed by id, with the settings that their taps were last configured with
 	desired map[string]Interface
@@ -38,7 +38,7 @@ type network struct {
 	taps           []nft.Tap
 	linksApplied   bool                      // links and public addresses were configured without an error
 	staleFlows     bool                      // tracked connections may remain that should have been deleted
-	bindings       map[netip.Addr]natBinding // as they were when connections were last ended
+	bindings       map[netip.Addr]natBinding // NAT bindings at the last conntrack cleanup
 	overlay        overlay
 	routing        routing
 	peerings       map[string]*peering
@@ -46,7 +46,7 @@ type network struct {
 	gateways       map[string]*natGateway // keyed by the id of the interface
 	logged         map[string]bool        // the interfaces that have had FlowLog since the last call of Flows
 	limiters       map[link.Limiter]bool  // limiters that the namespace may have; nil if unknown
-	census         atomic.Pointer[census] // nil until the namespace has rules
+	census         atomic.Pointer[census] // conntrack usage monitor; nil until the namespace has rules
 	services
 
 	balancers map[string]*balancerGuest // keyed by Interface.Balancer
@@ -88,7 +88,7 @@ func (h *Host) Apply(ctx context.Context, want Network) error {
 	return errors.Join(invalid, n.apply(&want))
 }
 
-// disconnect takes all addresses and rules from the interfaces of a network that cannot be applied. The interfaces of
+// disconnect removes all addresses and rules from the interfaces of a network that cannot be applied. The interfaces of
 // want keep their taps, so that a later Apply can connect the guests again.
 func (h *Host) disconnect(want *Network) error {
 	n, err := h.network(want.ID, false)

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// offloader finds the busy TCP connections of a NAT gateway in samples of its packets, and lets them skip the gateway.
-// A connection works without that, so a failure costs only speed.
+// offloader samples a NAT gateway's packets to find busy TCP connections, and moves them to a fast path that bypasses
+// the gateway's namespace. This is only an optimization, so a failure costs only speed.
 type offloader struct {
 	network *network
 	id      string // ID of the gateway's interface
@@ -61,7 +61,8 @@ func (o *offloader) run() {
 			since = time.Now()
 		}
 		key := [2]netip.AddrPort{src, dst}
-		// The holder of the lock may be waiting in close, and a busy connection is soon sampled again.
+		// Do not block on the lock: its holder may be waiting for this goroutine in close. A busy connection is soon
+		// sampled again.
 		if sampled[key]++; sampled[key]%2 != 0 || !n.mu.TryLock() {
 			return
 		}
@@ -100,14 +101,16 @@ func (o *offloader) offload(src, dst netip.AddrPort) error {
 	if done, err := n.table.Offload(c, ignoreWindows); !done {
 		return err
 	}
-	// Meanwhile, packets have left sequence numbers in the entries again, or another connection has taken the ports.
+	// Repeat both steps: in the meantime, packets may have restored sequence tracking in the conntrack entries, or
+	// another connection may have reused the ports.
 	if now, err := o.sources(src, dst); errors.Join(err, ignoreWindows()) != nil || now != sources {
 		return n.table.EndOffloads()
 	}
 	return nil
 }
 
-// sources returns the source of a connection after each of its steps: the network, the gateway and the network again.
+// sources returns a connection's source address after each NAT stage: in the network's namespace, in the gateway's, and
+// in the network's again.
 func (o *offloader) sources(src, dst netip.AddrPort) (after [3]netip.AddrPort, err error) {
 	for k, table := range []*link.FlowTable{o.outer, o.inner, o.outer} {
 		if src, err = table.TranslatedSource(src, dst); err != nil {

@@ -34,7 +34,7 @@ type Host struct {
 	cfg     Config
 	log     *slog.Logger
 	outside *nft.Table
-	// firewalls keeps the way open through the firewalls of other programs.
+	// firewalls keeps third-party firewalls open for guest traffic.
 	firewalls *hostfw.Keeper
 	guests    *guestLimits
 	lock      io.Closer // lock of the prefix
@@ -68,7 +68,8 @@ type Host struct {
 	holders map[netip.Addr]holder
 	// elsewhere is Cluster.Public. allocate guards it, and it is replaced as a whole.
 	elsewhere map[netip.Addr]netip.Addr
-	relays    map[netip.Prefix]netip.Addr // the routed part of Cluster.Relays; kept like elsewhere
+	// The routed part of Cluster.Relays; guarded by allocate and replaced as a whole.
+	relays map[netip.Prefix]netip.Addr
 	// inherited holds the routes of public addresses that Open has found, until the first Sweep. allocate guards it.
 	inherited map[netip.Addr]string
 	// strayFlows indicates that the host may track connections of free addresses, after a crash or an error.
@@ -189,7 +190,7 @@ func (h *Host) Close() error {
 	h.mu.Unlock()
 	h.stop()
 	h.watchers.Wait()
-	// Nobody would lift the limits of connections until the next process has started.
+	// Unblock the owners that are at their connection limit, or they would stay blocked until the next process starts.
 	errs := []error{h.outside.SetFull(nil)}
 	if c := h.census.Load(); c != nil {
 		errs = append(errs, c.counter.Close())

@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-// Only Linux has a Host. These declarations let the code compile that would pass values to one.
+// Host exists only on Linux. These stubs let its callers compile on other systems.
 
 // Connection is a tracked connection.
 type Connection struct{ Timeout uint32 }
@@ -18,5 +18,5 @@ type Endpoint struct{ net.Listener }
 // NewEndpoint returns nil, because there are no guests.
 func NewEndpoint(EndpointConfig) *Endpoint { return nil }
 
-// Purge fails.
+// Purge always returns ErrUnsupported.
 func Purge(ctx context.Context, prefix, owner string) error { return ErrUnsupported }

@@ -36,8 +36,8 @@ func (h *Host) prepare(ipv6 bool) error {
 	return nil
 }
 
-// ensureOutside puts the host's table in effect, and then lets the interfaces forward by which packets for guests
-// arrive. The caller holds h.mu.
+// ensureOutside installs the nftables table of the host's own namespace, and then enables forwarding on the interfaces
+// that receive guest traffic. The caller holds h.mu.
 func (h *Host) ensureOutside() error {
 	topology, err := h.followTopology()
 	if err != nil {
@@ -60,7 +60,8 @@ func (h *Host) ensureOutside() error {
 	for _, s := range lans {
 		o.LANs = append(o.LANs, nft.LAN{Interface: s.Interface, Subnet: s.Prefix})
 	}
-	// The rules on a router and those for borrowed forwarding do not wait for a network, so a restart keeps them.
+	// If the host already forwards IPv6, install the IPv6 rules even before a network needs them, so that a restart
+	// keeps them.
 	if h.hasIPv6 && (h.mu.ipv6 || !ipv6.Off) {
 		o.IPv6 = &nft.OutsideIPv6{OnlyGuests: ipv6.Off || ipv6.Borrowed, Routers: ipv6.Forced, Bridges: ipv6.Bridges}
 		for _, s := range topology.Subnets {
@@ -95,7 +96,8 @@ func (h *Host) ensureOutside() error {
 	return beginCensus(&h.census, nil, "account")
 }
 
-// followBarrier returns the current barrier, and keeps it for the networks. The caller holds h.mu.
+// followBarrier refreshes and returns the Barrier (the destinations closed to guests), and caches it for the networks.
+// The caller holds h.mu.
 func (h *Host) followBarrier(t *link.Topology) *Barrier {
 	if h.cfg.Barrier == nil {
 		return nil

@@ -16,7 +16,7 @@ type overlay struct {
 	remote     []Remote
 	forwarders map[string]Remote // the entries of remote with AnySource, by id
 	peers      []nft.Peer        // remote, converted for the firewall
-	device     *link.Overlay     // nil if there is none, or it is to be read again
+	device     *link.Overlay     // nil if absent, or if it must be reread from the kernel
 	vni        int               // VNI of the device
 	routed     bool              // the kernel has the routes to remote
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // peering is an applied Peering. It has a veth pair to the other network on this host, and a VXLAN device to that
-// network on other hosts. Both put their routes into the table of the peering's mark.
+// network on other hosts. Both put their routes into the routing table selected by the peering's firewall mark.
 type peering struct {
 	Peering
 	peers   []nft.Peer
@@ -106,7 +106,8 @@ func (n *network) prunePeerings() error {
 	return err
 }
 
-// routeLocalPeer leaves a veth pair without routes in place, because the other side may have routes on it.
+// routeLocalPeer sets up the veth pair and the routes to the peer network's interfaces on this host. It keeps a veth
+// pair that has no routes, because the other side may have routes on it.
 func (n *network) routeLocalPeer(p *peering) error {
 	name := peeringLinks(p.ID)[0]
 	n.host.namespaces.Lock()
@@ -140,7 +141,7 @@ func (n *network) routeRemotePeer(p *peering) error {
 	return p.devices[1].Route(p.routes[1])
 }
 
-// objects returns what the peering has in the network's namespace.
+// objects returns the routes and neighbour entries that the peering needs in the network's namespace.
 func (p *peering) objects() (all []link.Object) {
 	for k, name := range peeringLinks(p.ID) {
 		for a := range p.routes[k] {

@@ -11,10 +11,10 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// Probe asks the guests behind some interfaces of a network for their primary addresses by ARP. It returns the ids of
-// the interfaces whose guests replied within the timeout. An interface that is not plugged does not reply. Security
-// groups and ACLs do not filter ARP. Probe needs CAP_NET_RAW, and does not hold up changes of the network while it
-// waits.
+// Probe checks that guests are alive by sending an ARP request for each given interface's primary address. It returns
+// the ids of the interfaces whose guests replied within the timeout. An interface that is not plugged does not reply.
+// Security groups and ACLs do not filter ARP. Probe needs CAP_NET_RAW, and does not hold up changes of the network
+// while it waits.
 func (h *Host) Probe(
 	ctx context.Context, networkID string, ifaces []string, timeout time.Duration,
 ) (map[string]bool, error) {

@@ -60,8 +60,8 @@ func (t RouteTable) validate() error {
 type Exits struct {
 	// Internet indicates that a route leads to an internet gateway. Only then do public addresses have an effect.
 	Internet bool
-	// Endpoint is the id of a gateway endpoint, and Default that of the NextHop of the default route. Both may be
-	// empty.
+	// Endpoint is the id of a gateway endpoint. Default is the id of the default route's next-hop interface. Both may
+	// be empty.
 	Endpoint, Default string
 }
 

@@ -17,11 +17,11 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// routing holds the applied ACLs and routes of a network, and what follows from them.
+// routing holds the applied ACLs and routes of a network, and the state derived from them.
 type routing struct {
-	tables map[string]RouteTable // all of the network, since other hosts route to next hops on this one
+	tables map[string]RouteTable // all route tables of the network, since other hosts route to next hops on this one
 	policy nft.Policy            // policy of the subnets with interfaces on this host
-	marks  map[string]uint32     // keyed by the id of a next hop or a peering
+	marks  map[string]uint32     // firewall marks, keyed by next hop or peering id
 	hops   *link.NextHops        // nil if they are to be read from the kernel
 	// origins holds, for each subnet, how its addresses reach the endpoint. It is replaced as a whole.
 	origins           map[string]Origin
@@ -111,8 +111,8 @@ func (n *network) originBy(e Exits) Origin {
 	return o
 }
 
-// setTargets gives a mark to each peering and to each next hop of a route. A mark is a hash of the id, so that a
-// restart changes nothing.
+// setTargets assigns a firewall mark to each peering and to each next hop of a route. A mark is a hash of the id, so it
+// is stable across restarts.
 func (n *network) setTargets() {
 	r, targets := &n.routing, map[string]bool{}
 	for id := range n.peerings {
@@ -163,7 +163,7 @@ func (n *network) setRoutes(id string, blocks []netip.Prefix, before []nft.Route
 		case kind != NextHop && kind != Blackhole && slices.ContainsFunc(blocks, func(p netip.Prefix) bool {
 			return p.Bits() <= route.Destination.Bits() && p.Overlaps(route.Destination)
 		}):
-			continue // the network has got the block since
+			continue // the destination has since become part of the network's own CIDR blocks
 		case kind == InternetGateway, kind == EgressOnlyGateway && route.Destination.Addr().Is6():
 			out.Mark, out.Inbound = nft.Direct, kind == InternetGateway
 		case kind == NextHop, kind == PeeredNetwork:
@@ -202,7 +202,7 @@ func (n *network) nextHops() map[uint32]link.NextHop {
 	return all
 }
 
-// addRoutingRules precedes each change of the firewall, and ensureNextHops follows each change of a link.
+// addRoutingRules adds the policy routing rules for the next hops' marks. Call it before each firewall change.
 func (n *network) addRoutingRules(ipv6 bool) error {
 	if n.routing.hops == nil {
 		n.routing.hops = n.ns.OpenNextHops()
@@ -210,6 +210,7 @@ func (n *network) addRoutingRules(ipv6 bool) error {
 	return n.routing.hops.AddRules(n.nextHops(), ipv6)
 }
 
+// ensureNextHops updates the routes to the next hops. Call it after each link change.
 func (n *network) ensureNextHops() error {
 	if n.routing.hops == nil || n.router == nil {
 		return nil // the next Apply repairs the network
@@ -221,7 +222,8 @@ func (n *Network) hasIPv6() bool {
 	return slices.ContainsFunc(n.CIDRs, func(p netip.Prefix) bool { return p.Addr().Is6() })
 }
 
-// ErrNeedsApply means that a Delta has further effects, or that the network is not as it should be.
+// ErrNeedsApply means that a Delta cannot be applied incrementally, because it has wider effects or the network needs
+// repair.
 var ErrNeedsApply = nft.ErrNeedsApply
 
 // Update puts a Delta in effect, in one transaction, at a cost that does not depend on the number of interfaces. After

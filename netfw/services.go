@@ -112,8 +112,9 @@ func (n *network) serveFamily(ipv6 bool) error {
 	return nil
 }
 
-// listenShared lets the Endpoint have a port at all addresses, and the metadata service the same port at its own. The
-// kernel prefers the socket with an address, and the firewall decides which addresses guests reach.
+// listenShared listens with SO_REUSEPORT, so that the Endpoint can bind a port on the wildcard address while the
+// metadata service binds it on its own address. The kernel prefers the more specific socket, and the firewall decides
+// which addresses guests reach.
 func listenShared(ctx context.Context, at netip.Addr, port uint16) (net.Listener, error) {
 	lc := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
 		failed := c.Control(func(fd uintptr) {

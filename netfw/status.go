@@ -182,7 +182,8 @@ func (h *Host) Sweep(ctx context.Context) ([]Leftover, error) {
 			h.mu.Lock()
 			if len(h.mu.networks) == 0 && h.mu.cluster == nil {
 				h.mu.prepared, h.mu.ipv6 = false, false
-				if err = link.ReturnForwarding(); err == nil { // the table restricts the forwarding
+				// Disable forwarding first, because the table is what restricts it.
+				if err = link.ReturnForwarding(); err == nil {
 					err = h.outside.Remove()
 				}
 			}

@@ -13,8 +13,8 @@ import (
 type Network struct {
 	// ID is the resource id, such as vpc-0123456789abcdef0. The name of the namespace is derived from it.
 	ID string
-	// Account owns the network. The networks of an account have one share of what the host divides: tracked connections
-	// and sockets. Empty means that the network has a share of its own.
+	// Account owns the network. All networks of an account draw on one share of the host's conntrack entries and
+	// sockets. Empty means that the network has a share of its own.
 	Account string
 	// CIDRs are the IPv4 and IPv6 blocks of the whole network, including its part on other hosts.
 	CIDRs []netip.Prefix
@@ -75,8 +75,9 @@ type Subnet struct {
 	CIDR netip.Prefix
 	// IPv6 is the subnet's IPv6 block, if it has one.
 	IPv6 netip.Prefix
-	// DNS64 holds the resolver give IPv6 addresses to outside names that lack them, while the subnet has a route for
-	// constraint.NAT64Prefix that is not a blackhole. Guests would otherwise prefer addresses that never respond.
+	// DNS64 makes the resolver synthesize IPv6 addresses for external names that lack them, while the subnet has a
+	// route for constraint.NAT64Prefix that is not a blackhole. Guests would otherwise prefer addresses that never
+	// respond.
 	DNS64 bool
 	// ACL and RouteTable are keys of Network.ACLs and Network.Routes. Empty means ID.
 	ACL, RouteTable string
@@ -105,8 +106,9 @@ type Interface struct {
 	// AnySource allows packets with addresses that are not the guest's own, for a NAT or VPN instance. In AWS this is
 	// sourceDestCheck=false. The source MAC is still checked.
 	AnySource bool
-	// NATGateway indicates that the interface has no guest. Apply gives it a namespace that forwards the connections
-	// that routes lead to it, from its IPv4 addresses. It needs AnySource, and a group that allows everything.
+	// NATGateway indicates that the interface belongs to a NAT gateway instead of a VM. Apply gives it a namespace that
+	// forwards the connections routed to it, with its IPv4 addresses as their source. It needs AnySource, and a group
+	// that allows everything.
 	NATGateway bool
 	// Balancer is the id of the load balancer that the interface belongs to, which ends in a slash and hex digits.
 	// Apply gives the load balancer a namespace with the addresses of its interfaces on this host: see Host.InBalancer.

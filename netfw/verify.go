@@ -42,10 +42,11 @@ func (h *Host) Verify(ctx context.Context) (Findings, error) {
 	return f, errors.Join(errs...)
 }
 
-// hostInventory is the content of the host's namespace, which may be older than the latest changes.
+// hostInventory is a cached, possibly stale snapshot of the host's namespace.
 type hostInventory struct{ link.Inventory }
 
-// Lacks reads the namespace again before it reports a loss. The caller holds the lock of the objects' owner.
+// Lacks returns the first missing object, after refreshing the snapshot to confirm that it is missing. The caller holds
+// the lock of the objects' owner.
 func (h *hostInventory) Lacks(want []link.Object) (link.Object, bool) {
 	if o, lacks := h.Inventory.Lacks(want); !lacks {
 		return o, false
@@ -112,7 +113,7 @@ func (h *Host) verifyCluster(f *Findings, outside *hostInventory) error {
 	return errors.Join(tunnelErr, err)
 }
 
-// verify checks a network, and makes its next Apply configure again what is lost.
+// verify compares a network with the kernel, and marks lost state so that the next Apply restores it.
 func (n *network) verify(f *Findings, outside *hostInventory) error {
 	if n.router == nil {
 		return nil
@@ -189,7 +190,8 @@ func (n *network) verify(f *Findings, outside *hostInventory) error {
 		}
 		lose(o.String())
 		n.plugged[id] = (Interface{ID: id})
-		if inside.Links[name] == nil { // differs from what is desired
+		// The blank entry above makes the next Apply reconfigure the tap. Drop it if the tap itself is gone.
+		if inside.Links[name] == nil {
 			delete(n.plugged, id)
 			n.publishPlugged()
 		}
@@ -202,7 +204,8 @@ func (n *network) verify(f *Findings, outside *hostInventory) error {
 	return tableErr
 }
 
-// routerObjects returns what the network has in the host's namespace and in its own, besides its taps.
+// routerObjects returns the links, addresses and routes that the network needs in the host's namespace and in its own,
+// besides its taps.
 func (n *network) routerObjects() (outside, inside []link.Object) {
 	if !n.host.cfg.Isolated {
 		name := uplinkName(n.host.cfg.Prefix, n.id)
@@ -251,7 +254,8 @@ func (h *Host) Connected(ctx context.Context, networkID, iface string) (bool, er
 	return connected(l), errors.Join(err, ctx.Err())
 }
 
-// connected reports whether a tap exists and is held. A tap that is down does not show the latter, and counts as held.
+// connected reports whether a tap exists and a guest has it open. A tap that is down has no carrier to tell by, and
+// counts as open.
 func connected(tap netlink.Link) bool {
 	return tap != nil && (carrier(tap) || tap.Attrs().Flags&unix.IFF_UP == 0)
 }

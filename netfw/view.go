@@ -34,7 +34,7 @@ type view struct {
 	byAddr     map[netip.Addr]string
 	byIndex    map[int]string
 	zone       *dns.Zone
-	origins    map[string]Origin // as in routing
+	origins    map[string]Origin // see routing.origins
 }
 
 // publish replaces the view with one for the desired state.

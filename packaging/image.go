@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// imageName names no registry of somebody else, so a missing image is never pulled from there.
+	// imageName uses the localhost registry, so a missing image is never pulled from a third party.
 	imageName = "localhost/aureole:latest"
-	// imageUser is the number that images without a distribution use for their unprivileged user.
+	// imageUser is the UID of the unprivileged user in distroless images.
 	imageUser = 65532
 )
 

@@ -53,7 +53,7 @@ func (r release) packageInfo() (*nfpm.Info, error) {
 		&files.Content{Type: files.TypeDir, Destination: "/etc/aureole"},
 		&files.Content{Type: files.TypeDir, Destination: "/usr/share/aureole"},
 		&files.Content{Type: files.TypeDir, Destination: "/usr/share/doc/aureole"},
-		&files.Content{ // may get secrets
+		&files.Content{ // the file may contain secrets
 			Type: files.TypeConfigNoReplace, Source: own("aureole.yaml"), Destination: "/etc/aureole/aureole.yaml",
 			FileInfo: &files.ContentFileInfo{Group: "aureole", Mode: 0o640, MTime: r.time},
 		})

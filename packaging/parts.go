@@ -21,8 +21,8 @@ import (
 // npmPackage is a package in the bundle of the web console.
 type npmPackage struct {
 	Name, Version string
-	License       string // an identifier of SPDX
-	Dir           string // relative to the directory console
+	License       string // SPDX license identifier
+	Dir           string // relative to the console directory
 }
 
 func (r release) npmPackages() (all []npmPackage, err error) {

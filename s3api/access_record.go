@@ -270,7 +270,7 @@ func logOperation(r *request) string {
 	return "REST." + r.method + "." + logResource(r)
 }
 
-// Amazon returns the checksum of a part as the client sent it
+// logResource returns the resource part of an access log operation name, such as OBJECT in REST.GET.OBJECT.
 func logResource(r *request) string {
 	switch r.op.sub {
 	case "", "list-type":

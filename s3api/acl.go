@@ -18,7 +18,7 @@ func cannedBucketACL(v string) bool {
 	return false
 }
 
-// currentACLName replaces the previous name of aws-exec-read.
+// currentACLName maps the legacy canned ACL name ec2-bundle-read to aws-exec-read.
 func currentACLName(v string) string {
 	return strings.Replace(v, "ec2-bundle-read", "aws-exec-read", 1)
 }
@@ -97,8 +97,8 @@ func parseGrants(header, v string, p object.Permission, byEmail emails) ([]objec
 // emails returns the canonical ID of the account with an e-mail address.
 type emails func(address string) (string, error)
 
-// byEmail returns the canonical ID of the account with an e-mail address, in the dialect that allows them. Otherwise it
-// returns an error, as Amazon does since October 2025.
+// byEmail returns the canonical ID of the account with an e-mail address, if the configured S3 dialect allows grants by
+// e-mail. Otherwise it returns an error, as Amazon does since October 2025.
 func (r *request) byEmail(address string) (string, error) {
 	if !r.srv.cfg.Dialect.GrantsByEmail {
 		return "", s3err.New(s3err.MethodNotAllowed)
@@ -147,7 +147,7 @@ func (r *request) aclBody(valid func(canned string) bool) (object.ACLInput, erro
 	return in, nil
 }
 
-// documentGrant returns a grant of a document.
+// documentGrant validates and converts a Grant element of an XML request body.
 func documentGrant(g *s3xml.Grant, byEmail emails) (object.Grant, error) {
 	var out object.Grant
 	var ok bool

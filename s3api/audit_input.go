@@ -7,14 +7,14 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
-// auditInput is the awshttp.Input of a request.
+// auditInput exposes a request's parameters to the audit log. It implements awshttp.Input.
 type auditInput struct{ r *request }
 
-// Members returns the query parameters and the headers that have an effect, according to the permission table, and the
-// document that configures a bucket or an object, or that names the objects to delete.
+// Members returns the request fields to log: the query parameters and headers that the operation uses, according to the
+// permission table, and the body if it is a configuration or a list of objects to delete.
 func (in auditInput) Members() map[string]any {
 	r, members := in.r, map[string]any{}
-	var tagKeys []string // the only list; of all other parameters, handlers read the first value
+	var tagKeys []string // the only repeatable parameter; handlers read only the first value of the others
 	for _, p := range r.query {
 		switch value := r.query.get(p.Name); {
 		case !r.op.usesParam(p.Name):

@@ -84,12 +84,12 @@ func (r *request) standsForHeader(name string) bool {
 		"x-amz-security-token", "x-amz-content-sha256",
 		customerPrefix + "key", sourceCustomerPrefix + "key": // secrets must not be in URLs
 		return false
-	case hdrSDKAlgorithm: // belongs to the value of a checksum
+	case hdrSDKAlgorithm: // only meaningful together with a checksum value
 		return false
 	case "if-match", "if-none-match":
 		return true
 	case "content-md5", "content-type":
-		return r.verified.Version == 2 // where the signature covers them
+		return r.verified.Version == 2 // only SigV2 signs them
 	}
 	// SDKs presign the checksum of an empty body, because they do not have the body yet. S3 uses only checksums that
 	// are sent as headers.

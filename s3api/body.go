@@ -255,7 +255,7 @@ func (up *upload) explain(err error) error {
 	return s3err.New(s3err.IncompleteBody).WithCause(up.wire.err)
 }
 
-// digest describes how a request must prove that its document is complete.
+// digest selects which integrity check a request's XML or JSON body must carry.
 type digest uint8
 
 const (
@@ -299,7 +299,8 @@ func (r *request) decodeXML(data []byte, root string, v any) error {
 	return malformed(s3xml.Decode(data, root, v))
 }
 
-// malformed converts an error of a decoder, or nil. The response names an element that exceeds its bound.
+// malformed converts an XML decoding error to MalformedXML, and returns nil for nil. The response names an element that
+// exceeds its bound.
 func malformed(err error) error {
 	if err == nil {
 		return nil
@@ -317,8 +318,8 @@ const (
 	maxWebsiteDocument = 128 << 10
 )
 
-// A document is read before the request is authorized. So accounts share Limits.Documents for documents above
-// smallDocument bytes, and must send those within documentTime.
+// XML and JSON bodies are read before the request is authorized. So bodies larger than smallDocument draw on a memory
+// budget shared by all accounts (Limits.Documents), and must arrive within documentTime.
 const (
 	smallDocument = 64 << 10
 	documentTime  = 5 * time.Minute

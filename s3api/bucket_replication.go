@@ -109,7 +109,7 @@ func replicationRule(n *s3xml.Node) (bucketconfig.ReplicationRule, error) {
 	if strings.ContainsFunc(out.ID, func(c rune) bool { return c > unicode.MaxASCII }) {
 		return out, s3err.Argument("ID", out.ID, "Rule ID must not contain non-ASCII characters")
 	}
-	switch { // with the messages that users of Terraform report from Amazon
+	switch { // the messages are Amazon's, as reported by Terraform users
 	case d.Child("EncryptionConfiguration") != nil &&
 		n.Child("SourceSelectionCriteria", "SseKmsEncryptedObjects") == nil:
 		return out, s3err.Newf(s3err.InvalidRequest,

@@ -15,12 +15,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 )
 
-// conditionKeys provides the condition keys of a request. It is the Facts of its principal.
+// conditionKeys provides the condition keys of a request. It implements iam.Facts for the request's principal.
 type conditionKeys struct{ r *request }
 
 var _ iam.Facts = conditionKeys{}
 
-// Origin returns the client address, the ID of the request and that of the server.
+// Origin returns the client address, the request ID and the server's host ID.
 func (f conditionKeys) Origin() (address, request, host string) {
 	return f.r.clientIP().String(), f.r.id, f.r.srv.ids.hostID
 }
@@ -47,7 +47,7 @@ func (f conditionKeys) Conditions() map[string][]string {
 	set("aws:useragent", r.header("User-Agent"))
 	set("aws:referer", r.header("Referer"))
 	set("s3:objectcreationoperation", r.op.creates)
-	set("aureole:s3operation", r.op.name) // no key of AWS tells SelectObjectContent from GetObject
+	set("aureole:s3operation", r.op.name) // no AWS condition key distinguishes SelectObjectContent from GetObject
 	if t := r.origin.TLS(); t != nil {
 		set("s3:tlsversion", tlsVersion(t.Version))
 	}

@@ -30,7 +30,7 @@ type Config struct {
 
 	CustomerKeysNeedTLS bool          // refuse keys of SSE-C over plain HTTP, as Amazon does
 	WebsiteDomains      []string      // parent domains of websites
-	LogInterval         time.Duration // between deliveries of access logs; 0 is one minute
+	LogInterval         time.Duration // time between access log deliveries; 0 is one minute
 
 	Observer awshttp.Observer // may be nil
 	Tally    *meter.Tally     // counts requests for the bill; may be nil
@@ -46,7 +46,7 @@ type Config struct {
 // Limits limits the resources that requests can use. Fields that are zero have defaults.
 type Limits struct {
 	XMLBody int64 // maximum size of an XML document; 0 is 1 MiB
-	// Documents is how many bytes of large documents all accounts together may be sending; 0 is 128 MiB.
+	// Documents is the memory budget, in bytes, for large XML and JSON bodies across all accounts; 0 is 128 MiB.
 	Documents int64
 	// maximum size of a DeleteObjects; 0 is 8 MiB: 1,000 keys of 1,024 bytes, all of them escaped
 	DeleteBody   int64

@@ -58,7 +58,7 @@ func putBucketCORS(r *request) (*response, error) {
 	return r.ok(), nil
 }
 
-// corsRules converts and checks the rules of a client.
+// corsRules converts and checks the CORS rules in a request.
 func corsRules(in []s3xml.CORSRule) ([]bucketconfig.CORSRule, error) {
 	if len(in) == 0 || len(in) > bucketconfig.MaxCORSRules {
 		return nil, s3err.New(s3err.MalformedXML)
@@ -212,7 +212,7 @@ func preflight(r *request) (*response, error) {
 		return nil, err
 	}
 	if len(rules) == 0 {
-		// At Amazon, the resource is always the bucket then, and the method may be missing.
+		// In this case Amazon always reports the resource type BUCKET, and accepts a missing method.
 		refused := s3err.New(s3err.AccessForbidden).With("Method", cmp.Or(method, "OPTIONS")).With("ResourceType",
 			"BUCKET")
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 
 const (
 	// oneRead is how many bytes a Go client reads from a connection at once. A response of that size is not affected by
-	// the problem below.
+	// the race described at delayResponse.
 	oneRead = 3 << 10
 	// minResponseDelay is the minimum time between a request with a body and a larger response.
 	minResponseDelay = 4 * time.Millisecond

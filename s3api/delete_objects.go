@@ -46,7 +46,7 @@ func deleteObjects(r *request) (*response, error) {
 	}
 	r.logBatch(in.Objects, outcomes)
 	if i := slices.IndexFunc(outcomes, func(d deletion) bool { return errors.Is(d.err, context.Canceled) }); i >= 0 {
-		return nil, outcomes[i].err // nobody waits for the result
+		return nil, outcomes[i].err // the request was canceled
 	}
 	x := s3xml.New("DeleteResult", 64*len(in.Objects))
 	for i := range in.Objects {
@@ -57,9 +57,9 @@ func deleteObjects(r *request) (*response, error) {
 	return resp, nil
 }
 
-// refusalOfAll returns the error for the whole request if no key was deleted, and the caller is of another account or
-// has no statement at all about deletes. Such a caller then adds one record to the access log, and not one for each
-// key.
+// refusalOfAll returns an error that fails the whole request if no key was deleted and the caller either belongs to
+// another account or matches no policy statement about deletes. Such a caller then adds one access log record instead
+// of one per key.
 func refusalOfAll(outcomes []deletion, ownAccount bool) (refusal error) {
 	for _, d := range outcomes {
 		switch denial := iam.DenialOf(d.err); {
@@ -73,17 +73,18 @@ func refusalOfAll(outcomes []deletion, ownAccount bool) (refusal error) {
 }
 
 // deleteWorkers is how many keys of one request are deleted concurrently. Concurrent commits share the syncs of the
-// metadata store, so 1,000 deletes wait for some tens of syncs instead of 1,000. While accounts compete, only
-// competingDeleteWorkers keep running.
+// metadata store, so 1,000 deletes wait for some tens of syncs instead of 1,000. While other accounts are competing for
+// the server, only competingDeleteWorkers keep running.
 const deleteWorkers, competingDeleteWorkers = 32, 4
 
 type deletion struct {
 	res *object.DeleteResult
 	err error
 
-	malformed bool // the entry was refused before any policy was asked
+	malformed bool // the entry was rejected before authorization
 }
 
+// deleteEach deletes the keys concurrently and returns their outcomes in list order.
 func (r *request) deleteEach(list []s3xml.DeleteObject) []deletion {
 	outcomes := make([]deletion, len(list))
 	var next atomic.Int64

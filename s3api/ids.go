@@ -13,7 +13,7 @@ type ids struct {
 	seed   uint64
 	count  atomic.Uint64
 	hostID string // x-amz-id-2, which identifies this process
-	host   []byte // the same
+	host   []byte // hostID as bytes
 }
 
 func newIDs() *ids {

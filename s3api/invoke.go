@@ -23,7 +23,7 @@ import (
 // maxInvokedBody is the size of the largest response that Invoke returns.
 const maxInvokedBody = 8 << 20
 
-// Invoke implements awshttp.Invoker, with an *awshttp.S3Input and an *awshttp.S3Output. From its authentication on, the
+// Invoke implements awshttp.Invoker, with an *awshttp.S3Input and an *awshttp.S3Output. After authentication, the
 // request takes the same path as a client's.
 func (s *Server) Invoke(ctx context.Context, caller awshttp.Caller, action string, input any) (any, error) {
 	op := s.routes.named[action]
@@ -48,6 +48,7 @@ func (s *Server) Invoke(ctx context.Context, caller awshttp.Caller, action strin
 	return out, nil
 }
 
+// invoke builds an HTTP request from in, checks that it routes to op, and serves it.
 func (r *request) invoke(op *operation, in *awshttp.S3Input) (_ *response, err error) {
 	defer r.srv.recovered(r, &err)
 	sum := sha256.Sum256([]byte(in.Body))

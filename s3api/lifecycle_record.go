@@ -3,7 +3,7 @@ package s3api
 import "github.com/aureole-cloud/aureole/core/s3/object"
 
 // logLifecycle adds a record for an action of a lifecycle rule to the log of its bucket. There was no request, so the
-// requester is AmazonS3, and of the fields about the request there is only the ID.
+// requester is AmazonS3, and all request fields except the ID are empty.
 func (s *Server) logLifecycle(a object.LifecycleAction) {
 	to := s.objects.Configs.LoggingOf(s.ctx, a.Bucket)
 	if to == nil {

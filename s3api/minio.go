@@ -40,7 +40,8 @@ func (r *request) refuseMinIOExtensions() error {
 		case "lambdaArn":
 			names = append(names, "?"+p.Name)
 		case "metadata":
-			if r.op.usesParam(p.Name) && r.verified.Version == 2 { // the holder of a link could have added it
+			// SigV2 does not sign it, so a presigned URL's holder could add it.
+			if r.op.usesParam(p.Name) && r.verified.Version == 2 {
 				names = append(names, "?metadata with Signature Version 2")
 			}
 		}
@@ -60,14 +61,15 @@ func (r *request) listsMetadata() bool { return r.query.get("metadata") == "true
 // elementName matches the names of metadata that can be part of the name of an XML element.
 var elementName = regexp.MustCompile(`^[\w.-]+$`)
 
-// writeListedMetadata adds what MinIO adds to an entry of a listing with metadata=true, as far as HeadObject and
-// GetObjectTagging would show it to the caller.
+// writeListedMetadata writes the user metadata and tags for MinIO's metadata=true listing extension. It includes only
+// what HeadObject and GetObjectTagging would show the caller.
 func (r *request) writeListedMetadata(x *s3xml.Doc, key, version, etag string) error {
 	res, err := r.srv.objects.Head(r.ctx, r.who, &object.GetInput{
 		Bucket: r.bucket, Key: key, VersionID: version,
 	})
 	switch kind := errs.KindOf(err); {
-	case kind == errs.Denied, kind == errs.NotFound, kind == errs.Invalid: // Invalid: it needs the key of SSE-C
+	case kind == errs.Denied, kind == errs.NotFound, kind == errs.Invalid:
+		// Invalid means that the object needs an SSE-C key.
 		return nil
 	case err != nil:
 		return err

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
-// configList describes a kind of configuration of which a bucket may have many: the form of its documents, and further
-// checks.
+// configList describes a kind of configuration that a bucket can have several of, by ID, such as inventory or metrics.
+// It holds the XML schema and extra validation.
 type configList struct {
 	kind  object.ConfigList
 	list  string // root element of a list
@@ -142,8 +142,7 @@ func inventoryConfig() configList {
 		}}
 }
 
-// sameID returns a check that the ID in a document is the one in the request. If it is not, the check returns
-// otherwise.
+// sameID returns a check that fails with the given error unless the document's Id matches the id query parameter.
 func sameID(otherwise *s3err.Error) func(*request, *s3xml.Node) error {
 	return func(r *request, n *s3xml.Node) error {
 		if n.Text("Id") != r.query.get("id") {
@@ -153,7 +152,7 @@ func sameID(otherwise *s3err.Error) func(*request, *s3xml.Node) error {
 	}
 }
 
-// checkFilter returns an error unless a filter has one condition, or an And with several, and objects can have its
+// checkFilter returns an error unless a filter has one condition, or an And with several, and its tags are valid object
 // tags.
 func checkFilter(f *s3xml.Node) error {
 	if f != nil && (len(f.Children) > 1 || f.Child("And") != nil && len(f.Child("And").Children) < 2) {

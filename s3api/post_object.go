@@ -347,7 +347,7 @@ func (r *request) formResponse(form *postForm, in *object.PutInput, res *object.
 	return resp
 }
 
-// budgeted is a body that returns an error after a maximum number of bytes, until its file begins.
+// budgeted limits how many bytes of a form may be read before its file part begins.
 type budgeted struct {
 	src  io.Reader
 	left int64

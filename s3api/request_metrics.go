@@ -76,14 +76,14 @@ func (m *requestMetrics) collect(_ context.Context, minute time.Time) {
 		for f, values := range filters {
 			source := metric.SourceOf(account, "AWS/S3", "BucketName", f.bucket)
 			source.Dimensions = append(source.Dimensions, metric.Dimension{Name: "FilterId", Value: f.id})
-			// The recorder lists a source again for each new order of its metrics.
+			// Sort the metrics, because the recorder registers a source again whenever their order changes.
 			slices.SortFunc(values, func(a, b metric.Value) int { return strings.Compare(a.Name, b.Name) })
 			m.recorder.Record(source, minute, values...)
 		}
 	}
 }
 
-// matchFilters returns nil if no configuration selects a request for the key.
+// matchFilters returns the bucket's metrics configurations that match the key, or nil if none do.
 func (r *request) matchFilters(bucket, key, version string) *matchedFilters {
 	account, ids := r.srv.objects.Configs.MatchMetricsFilters(r.ctx, bucket, key, version)
 	if ids == nil {
@@ -111,7 +111,7 @@ func (r *request) measure() {
 	}
 	sample := func(name, unit string, x float64) {
 		v := metric.One(name, unit, x)
-		v.Data.Rounded = 48 // few bins, and percentiles within about 3 %
+		v.Data.Rounded = 48 // histogram rounding: few bins, with percentiles accurate to about 3 %
 		values = append(values, v)
 	}
 	count("AllRequests", true)

@@ -21,7 +21,7 @@ type response struct {
 	status int // 0 is 200
 	fields []field
 	xml    []byte // complete XML body
-	text   []byte // any other small request body; its Content-Type is in fields
+	text   []byte // small non-XML body; its Content-Type is in fields
 
 	listing *listBuffer // the memory of xml, if it is reused
 
@@ -229,7 +229,8 @@ func (r *request) resourceType() string {
 	return logResource(r)
 }
 
-// tracked is a streamed body. Closing it ends the request, and fasthttp always closes it.
+// tracked wraps a streamed response body to count its bytes and record errors. Closing it finishes the request, and
+// fasthttp always closes it.
 type tracked struct {
 	r    *request
 	body object.Body

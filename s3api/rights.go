@@ -19,7 +19,7 @@ type rights struct {
 	onVersion string    // needed instead of action if the request names a version; "" if action applies to versions too
 	further   []further // needed in addition
 	headers   []string  // the headers with a condition key, in lower case
-	params    []string  // query parameters, beside those that select the operation; a final * matches any rest
+	params    []string  // query parameters other than those that select the operation; a trailing * matches any suffix
 	creates   string    // value of s3:ObjectCreationOperation; "" if the operation does not have the key
 }
 

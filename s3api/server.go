@@ -223,17 +223,17 @@ func (s *Server) recovered(r *request, err *error) {
 	}
 }
 
-// admit returns a request once its caller is known and the limits of the caller's account let it begin. The request is
+// admit authenticates a request and waits until the account's admission control lets it start. The returned request is
 // never nil.
 func (s *Server) admit(fctx *fasthttp.RequestCtx) (*request, error) {
 	r, err := s.recognize(fctx)
 	if err == nil && r.op.auth == byForm {
-		return r, nil // the form names the caller
+		return r, nil // the handler authenticates the caller from the form
 	}
 	return r, cmp.Or(r.awaitTurn(), err)
 }
 
-// awaitTurn returns SlowDown if the limits of the caller's account refuse the request.
+// awaitTurn waits for admission under the limits of the caller's account, and returns SlowDown if it is refused.
 func (r *request) awaitTurn() error {
 	if !httpd.Admit(r.fctx, r.who.AccountID, throttle.Streamed) {
 		return s3err.New(s3err.SlowDown)
@@ -279,7 +279,7 @@ func (s *Server) serve(r *request) (*response, error) {
 		return nil, s3err.Argument("versionId", v, "Version id cannot be the empty string")
 	}
 	if r.key == "" && r.op.auth != byForm && (r.method == http.MethodPut || r.method == http.MethodPost) {
-		r.ctx = budget.For(r.ctx, r.op.name) // other requests add no control records
+		r.ctx = budget.For(r.ctx, r.op.name) // only these requests add control plane records
 	} else if r.isWrite() {
 		r.ctx = budget.WithReserve(r.ctx, r.op.name)
 	}
@@ -300,7 +300,7 @@ func (s *Server) serve(r *request) (*response, error) {
 	if err := r.checkPayer(); err != nil {
 		return nil, err
 	}
-	if r.method == http.MethodDelete && r.key != "" { // while the object has its tags
+	if r.method == http.MethodDelete && r.key != "" { // match now, while the object's tags still exist
 		r.filters = r.matchFilters(r.bucket, r.key, r.query.get("versionId"))
 	}
 	resp, err := r.op.handler(r)

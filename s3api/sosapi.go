@@ -18,8 +18,8 @@ const (
 		`<Available>%d</Available><Used>%d</Used></CapacityInfo>`
 )
 
-// orSOSAPI returns the failure of a read, unless the bucket's own account has asked for an object of SOSAPI, and no
-// such object is stored.
+// orSOSAPI serves a generated SOSAPI object if the bucket owner's account asked for one and no real object has that
+// key. Otherwise it returns failure, the error from the read.
 func (r *request) orSOSAPI(failure error) (*response, error) {
 	name, ok := strings.CutPrefix(r.key, sosapiPrefix)
 	if !ok || name != "system.xml" && name != "capacity.xml" || errs.KindOf(failure) != errs.NotFound ||

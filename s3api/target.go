@@ -17,7 +17,7 @@ type target struct {
 	key         string // percent-decoded once, but not cleaned
 	rawPath     string // as sent, without the query
 	hostBucket  string // the bucket, if it is in the Host header
-	servicePath string // Eucalyptus's path of S3, which came before rawPath
+	servicePath string // Eucalyptus S3 path prefix that preceded rawPath
 	control     bool   // S3 Control; the path names no bucket
 	account     bool   // S3 Control: public access block of the account
 }
@@ -103,8 +103,9 @@ func (r *request) cutServicePath(path string) (service, rest string) {
 }
 
 // maySignServicePath reports whether the signature may cover the service path, as boto's does. If the bucket "services"
-// exists, such a signature may have been made for one of its objects, and must not hold for another bucket. A link
-// may outlive that bucket, and its holder may have chosen the key, so its signature never covers the service path.
+// exists, such a signature may have been made for one of its objects, and must not be valid for another bucket. A
+// presigned URL may outlive that bucket, and its holder may have chosen the key, so its signature never covers the
+// service path.
 func (r *request) maySignServicePath() bool {
 	if _, link := r.query.lookup("AWSAccessKeyId"); link || r.servicePath == "" {
 		return false

@@ -68,7 +68,7 @@ func (p hostPrefix) ambiguous() error {
 		"The request is ambiguous: it may be path-style or virtual-hosted-style. %s", p.advice())
 }
 
-// unknownHost returns the request's host name, or "" if that name decides the addressing style.
+// unknownHost returns the request's host name if the addressing style cannot be determined from it, and "" otherwise.
 func (r *request) unknownHost() string {
 	name := strings.ToLower(hostname(r.host))
 	if name == "" || r.hostBucket != "" || r.control || isAddress(name) || slices.Contains(r.srv.names, name) {
@@ -97,9 +97,9 @@ func (r *request) hostPrefixes() (found []hostPrefix, _ error) {
 
 // checkAddressing rejects a write that may be virtual-hosted-style, although it was read as path-style.
 //
-// Below a configured name that is every write, whatever buckets exist. Elsewhere the bucket in the host name counts
-// only if it belongs to the caller or to the owner of the bucket in the path. Otherwise any account could block all
-// writes by naming a bucket after the server.
+// On a subdomain of a configured server name, every write is rejected, whichever buckets exist. Elsewhere the bucket in
+// the host name counts only if it belongs to the caller or to the owner of the bucket in the path. Otherwise any
+// account could block all writes by naming a bucket after the server.
 func (r *request) checkAddressing() error {
 	if !r.isWrite() {
 		return nil

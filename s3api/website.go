@@ -107,7 +107,7 @@ func (r *request) serveWebsite() (*response, error) {
 	return r.websiteError(w, key, e), nil
 }
 
-// page returns the response with an object. If asked is set, the range and the conditions of the request apply.
+// page returns the response with an object. If requested is set, the range and the conditions of the request apply.
 func (r *request) page(key string, requested bool) (*response, error) {
 	in := object.GetInput{Bucket: r.bucket, Key: key}
 	if requested {

@@ -21,7 +21,7 @@ var keyUsages = [...]string{
 	"CERTIFICATE_SIGNING", "CRL_SIGNING", "ENCIPHER_ONLY", "DECIPHER_ONLY",
 }
 
-// extendedUsages holds the names of the values of x509.ExtKeyUsage. The last stands for all further values.
+// extendedUsages holds the names of the values of x509.ExtKeyUsage. The last entry covers all higher values.
 var extendedUsages = [...]string{
 	"ANY", "TLS_WEB_SERVER_AUTHENTICATION", "TLS_WEB_CLIENT_AUTHENTICATION", "CODE_SIGNING", "EMAIL_PROTECTION",
 	"IPSEC_END_SYSTEM", "IPSEC_TUNNEL", "IPSEC_USER", "TIME_STAMPING", "OCSP_SIGNING", "CUSTOM",

@@ -1,6 +1,6 @@
-// Package acm implements the actions of AWS Certificate Manager for imported certificates, which load balancers use.
-// It issues no certificate, and no action returns a private key. Each call is authorized within its transaction of
-// core/services/balancer.
+// Package acm implements the actions of AWS Certificate Manager for imported certificates, which load balancers use. It
+// issues no certificate, and no action returns a private key. Each call is authorized within the core/services/balancer
+// transaction that executes it.
 package acm
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// Service returns Certificate Manager. Its rows are declared with the load balancers.
+// Service returns Certificate Manager. Its tables are declared by the load balancer service.
 func Service() awsapi.Service { return awsapi.Service{Open: open} }
 
 func open(env awsapi.Environment) (awshttp.Service, error) {
@@ -57,7 +57,8 @@ func (c *call) Within(ctx context.Context, attempt func() error) error {
 	})
 }
 
-// do is like awshttp.NewAction, with a function that fills the result.
+// do builds an action with awshttp.NewAction. find loads the resource and declares the required permissions, and f
+// fills in the response. Both run within transact.
 func do[In, Out any](transact transactor, find func(*call, *In) error, f func(*call, *In, *Out) error) awsjson.Action {
 	action := awshttp.NewAction(func(_ context.Context, c *call, in *In) (*call, error) { return c, find(c, in) },
 		func(_ context.Context, c *call, in *In) (*Out, error) {
@@ -98,7 +99,8 @@ func encodeTags(list []tags.Tag) []model.Tag {
 	return opt.Map(list, func(t tags.Tag) model.Tag { return model.Tag{Key: t.Key, Value: &t.Value} })
 }
 
-// find sets c.cert, and requires the action on that certificate with the given tags.
+// find loads the certificate into c.cert and requires permission for the action on it. The given tags become request
+// condition keys.
 func (c *call) find(arn string, given []model.Tag) (err error) {
 	keys := tags.OfRequest(decodeTags(given))
 	keys["acm:certificatekeypairorigin"] = []string{"CUSTOMER_PROVIDED"} // all certificates are imported

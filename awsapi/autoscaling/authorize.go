@@ -31,7 +31,7 @@ func (c *call) configurationARN(id, name string) string {
 	return c.AutoScaling.ARN(c.Account(), "launchConfiguration", id, "launchConfigurationName/"+name)
 }
 
-// onAccount builds a read-only action that has no resource-level permissions.
+// onAccount requires permission for a read-only action that has no resource-level permissions.
 func onAccount[In any](_ context.Context, c *call, _ In) (*call, error) {
 	c.Require(iam.Request{})
 	return c, nil
@@ -47,7 +47,8 @@ func onConfiguration[In any](ctx context.Context, c *call, in In) (*call, error)
 	return c, nil
 }
 
-// onGroup finds the group that a request names, or else the group of its instance or of the ARN of its policy.
+// onGroup loads the request's Auto Scaling group and requires permission for the action on it. Without a group name, it
+// derives the group from the instance id or the scaling policy ARN.
 func onGroup[In any](ctx context.Context, c *call, in In) (_ *call, err error) {
 	name, instance := awshttp.Text(in, "AutoScalingGroupName"), awshttp.Text(in, "InstanceId")
 	if name == "" && instance != "" {
@@ -66,7 +67,8 @@ func onGroup[In any](ctx context.Context, c *call, in In) (_ *call, err error) {
 	return c, autoscaling.Invalid("The request must name an Auto Scaling group.")
 }
 
-// onNewConfiguration exposes to policies the settings that a launch configuration inherits from an instance.
+// onNewConfiguration requires permission to create a launch configuration. It first resolves any settings inherited
+// from an instance, so that IAM conditions apply to them too.
 func onNewConfiguration(ctx context.Context, c *call, in *model.CreateLaunchConfigurationType) (*call, error) {
 	var refusal error
 	if in.InstanceId != nil {
@@ -93,7 +95,8 @@ func onNewGroup(ctx context.Context, c *call, in *model.CreateAutoScalingGroupTy
 	return c, cmp.Or(err, refusal)
 }
 
-// requireOn requires the action on a group. The error may say that the group does not exist.
+// requireOn requires permission for the action on the named group. It does so even if the group does not exist, and
+// then returns a not-found error.
 func (c *call) requireOn(ctx context.Context, name string, keys map[string][]string) (autoscaling.Ref, error) {
 	g, err := c.find(ctx, name)
 	if ec2policy.StoreFailure(err) != nil {
@@ -106,7 +109,8 @@ func (c *call) requireOn(ctx context.Context, name string, keys map[string][]str
 	return g.Ref, err
 }
 
-// onTags requires the action on each group, with the tags that the request has for that group.
+// onTags requires permission for a tagging action on each group in the request, using that group's tags from the
+// request as condition keys.
 func onTags[In any](ctx context.Context, c *call, _ In) (_ *call, err error) {
 	p, byGroup := c.Input().Params(), map[string][]tags.Tag{}
 	for n := range c.Input().Values("Tags.member.*.Key") {
@@ -126,7 +130,8 @@ func onTags[In any](ctx context.Context, c *call, _ In) (_ *call, err error) {
 	return c, nil
 }
 
-// requestKeys returns the condition keys of the request. A setting has its key by whichever parameter it is made.
+// requestKeys returns the condition keys of the request. If several parameters can specify the same setting, they all
+// map to its key.
 func (c *call) requestKeys() map[string][]string {
 	in, keys := c.Input(), map[string][]string{}
 	add := func(name string, values ...string) {
@@ -160,7 +165,7 @@ func (c *call) requestKeys() map[string][]string {
 			add("TargetGroupARNs", name)
 		}
 	}
-	if c.Action == "PutWarmPool" { // its MinSize is not that of the group
+	if c.Action == "PutWarmPool" { // MinSize is the warm pool's, not the group's
 		delete(keys, "autoscaling:minsize")
 	}
 	const mixed = "MixedInstancesPolicy.LaunchTemplate."
@@ -185,5 +190,5 @@ func (c *call) requestKeys() map[string][]string {
 	return keys
 }
 
-// splitList returns the items of a list with commas.
+// splitList splits a comma-separated list.
 func splitList(text string) []string { return strings.Fields(strings.ReplaceAll(text, ",", " ")) }

@@ -31,7 +31,7 @@ func (c *call) balancers() []string {
 		in.Values("TrafficSources.member.*.Identifier"))
 }
 
-// checkBalancers returns an error if a name is not of the type that its parameter says.
+// checkBalancers returns an error if a target group is given where a classic load balancer is expected, or vice versa.
 func checkBalancers(names, arns []string, sources []model.TrafficSourceIdentifier) (err error) {
 	check := func(kind string, list ...string) {
 		for _, name := range list {
@@ -48,7 +48,7 @@ func checkBalancers(names, arns []string, sources []model.TrafficSourceIdentifie
 	return err
 }
 
-// changeBalancers attaches or detaches, as the name of the action says.
+// changeBalancers attaches or detaches the request's traffic sources, depending on the action name.
 func (c *call) changeBalancers(ctx context.Context, names, arns []string,
 	sources []model.TrafficSourceIdentifier) error {
 	if err := checkBalancers(names, arns, sources); err != nil {
@@ -96,7 +96,8 @@ func detachTrafficSources(
 	return &model.DetachTrafficSourcesResultType{}, c.changeBalancers(ctx, nil, nil, in.TrafficSources)
 }
 
-// attachments lists the attachments of the request's group that have a type, or all for "".
+// attachments returns a list function for paged that yields the group's traffic sources of the given kind, or all of
+// them if kind is "".
 func attachments[T any](ctx context.Context, c *call, kind string,
 	encode func(name, state *string) T) func(*page[T]) error {
 	return func(p *page[T]) error {

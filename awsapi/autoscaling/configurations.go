@@ -53,11 +53,12 @@ func decodeConfiguration(
 		SecurityGroups: in.SecurityGroups, PublicAddress: in.AssociatePublicIpAddress,
 	}
 	in.UserData = nil
-	l.Description, err = json.Marshal(in) // the response has the same names
+	l.Description, err = json.Marshal(in) // the Describe response has the same field names
 	return l, err
 }
 
-// inherit fills in the fields that a request omits from an instance, and also returns them as launch parameters.
+// inherit copies an instance's settings into the fields that the request omits. It also returns the copied values as
+// launch parameters.
 func inherit(in *model.CreateLaunchConfigurationType, from autoscaling.Original) launch.Parameters {
 	p := launch.Parameters{}
 	in.InstanceMonitoring = cmp.Or(in.InstanceMonitoring, &model.InstanceMonitoring{})
@@ -79,14 +80,15 @@ func inherit(in *model.CreateLaunchConfigurationType, from autoscaling.Original)
 	return p
 }
 
+// fill sets an omitted field to value, unless value is empty, and records it in p under name.
 func fill[T any](p launch.Parameters, name string, field **T, value T) {
 	if text := fmt.Sprint(value); *field == nil && text != "" {
 		*field, p[name] = &value, text
 	}
 }
 
-// configurationOfGroup returns the launch configuration that a new group gets from an instance, and makes the request
-// name it. It returns nil for a request without an instance.
+// configurationOfGroup derives a new group's launch configuration from the instance in the request, and sets
+// in.LaunchConfigurationName to it. It returns nil if the request has no InstanceId.
 func (c *call) configurationOfGroup(in *model.CreateAutoScalingGroupType) (*autoscaling.LaunchConfiguration, error) {
 	if in.InstanceId == nil {
 		return nil, nil

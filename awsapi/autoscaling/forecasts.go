@@ -37,7 +37,7 @@ func decodePrediction(group string, in *model.PredictiveScalingConfiguration) (p
 		}}}
 	}
 	p.Description, err = json.Marshal(in)
-	add := func(to *[]metric.Query, kind, label *string) { // the policy's check refuses a second metric
+	add := func(to *[]metric.Query, kind, label *string) { // policy validation rejects a second metric later
 		if kind != nil && err == nil {
 			q := metric.Query{ID: "predefined" + strconv.Itoa(len(*to))}
 			q.Stat, err = predictedStat(group, *kind, opt.Value(label), to == &p.Load)

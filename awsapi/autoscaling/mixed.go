@@ -68,11 +68,11 @@ func decodeOverride(in model.LaunchTemplateOverrides) (o autoscaling.Override, e
 	if most := 16 << 10; len(o.Description) > most {
 		return o, autoscaling.Invalid("InstanceRequirements may take at most %d bytes.", most)
 	}
-	err = json.Unmarshal(o.Description, &o.Requirements) // it has the same names
+	err = json.Unmarshal(o.Description, &o.Requirements) // the two types have the same field names
 	return o, err
 }
 
-// encodeLauncher returns the template or the mixed instances policy of a launcher.
+// encodeLauncher encodes a group's launch settings as either a launch template or a mixed instances policy.
 func encodeLauncher(l autoscaling.Launcher) (*model.LaunchTemplateSpecification, *model.MixedInstancesPolicy) {
 	x := l.Mixed
 	if x == nil {

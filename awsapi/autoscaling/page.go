@@ -13,7 +13,8 @@ import (
 const (
 	defaultRecords = 50
 	maxRecords     = 100
-	// separator divides the name of a group from the rest of a position. It sorts before all characters of names.
+	// separator joins the parts of a position, the sort key that a page token resumes from. It sorts before every
+	// character allowed in a name.
 	separator = "\x00"
 )
 
@@ -35,12 +36,13 @@ func paged[T any](c *call, token *string, limit *int, list func(*page[T]) error)
 	return p.Items, p.Next, err
 }
 
-// add offers an item, and reports whether the page wants further ones.
+// add offers an item to the page, and reports whether the listing should continue.
 func (p *page[T]) add(item T, position ...string) bool {
 	return p.Add(item, strings.Join(position, separator))
 }
 
-// eachGroup calls f with the named groups, or with all, until the page is full. Positions must begin with the group.
+// eachGroup calls f with the named groups, or with all, until the page is full. The positions that f adds must begin
+// with the group name.
 func (p *page[T]) eachGroup(ctx context.Context, c *call, names []string, f func(*autoscaling.Group)) error {
 	from, _, _ := strings.Cut(p.After, separator)
 	selection := autoscaling.Selection{Account: c.Account(), Names: names, From: from}
@@ -50,7 +52,7 @@ func (p *page[T]) eachGroup(ctx context.Context, c *call, names []string, f func
 	})
 }
 
-// inGroup is like eachGroup, for an optional name whose group must exist.
+// inGroup calls f with the named group, which must exist. If name is nil, it is like eachGroup for all groups.
 func (p *page[T]) inGroup(ctx context.Context, c *call, name *string, f func(*autoscaling.Group)) error {
 	if name == nil {
 		return p.eachGroup(ctx, c, nil, f)

@@ -84,7 +84,7 @@ func encodeRefresh(group string, r *autoscaling.Refresh) model.InstanceRefresh {
 		out.DesiredConfiguration = &model.DesiredConfiguration{LaunchTemplate: template, MixedInstancesPolicy: mixed}
 	}
 	if b := r.Rollback; b != nil {
-		out.PercentageComplete = new(b.Percent * (100 - r.Percent) / 100) // goes back to zero
+		out.PercentageComplete = new(b.Percent * (100 - r.Percent) / 100) // counts down to zero during a rollback
 		out.RollbackDetails = &model.RollbackDetails{RollbackReason: &b.Reason, RollbackStartTime: &b.Start,
 			PercentageCompleteOnRollback: &b.Percent, InstancesToUpdateOnRollback: &b.Remaining}
 	}

@@ -1,7 +1,8 @@
 // Package autoscaling serves Amazon EC2 Auto Scaling (https://docs.aws.amazon.com/autoscaling/ec2/APIReference/).
 //
-// The first function of each action, in authorize.go, finds its group, and the second gets the group that the
-// policies have seen. The package translates; core/services/autoscaling has the rules.
+// Each action is a pair of functions. The first, in authorize.go, finds the Auto Scaling group and declares the
+// required permissions. The second acts on the group that was authorized. This package only translates the API; the
+// logic is in core/services/autoscaling.
 package autoscaling
 
 import (
@@ -75,7 +76,8 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	})
 }
 
-// translate replaces the spellings of Eucalyptus and its tools before the request is decoded.
+// translate rewrites Eucalyptus image ids and euca2ools filter parameters to their AWS form before the request is
+// decoded.
 func (c *call) translate(ctx context.Context) (err error) {
 	var aliases image.Aliases
 	euca2ools := strings.HasPrefix(c.UserAgent, "euca2ools/")
@@ -175,7 +177,7 @@ func optionalTime(t time.Time) *time.Time {
 // assign sets a field if the request has a value for it.
 func assign[T any](field, given *T) { *field = *cmp.Or(given, field) }
 
-// selects reports whether a list of a request is empty or has one of the values.
+// selects reports whether a filter list is empty or contains one of the values.
 func selects(list []string, values ...string) bool {
 	return len(list) == 0 || slices.ContainsFunc(values, func(v string) bool { return slices.Contains(list, v) })
 }

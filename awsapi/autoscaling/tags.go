@@ -63,7 +63,7 @@ func deleteTags(ctx context.Context, c *call, in *model.DeleteTagsType) (*none, 
 	return nil, c.AutoScaling.Untag(ctx, c.caller(), given)
 }
 
-// maxFilterValues limits the work of filters for each tag.
+// maxFilterValues limits the total number of filter values in a request, which bounds the matching cost per tag.
 const maxFilterValues = 200
 
 func checkFilters(filters []model.Filter, known func(name string) bool) error {
@@ -83,7 +83,7 @@ func isGroupFilter(name string) bool {
 	return name == "tag-key" || name == "tag-value" || strings.HasPrefix(name, "tag:")
 }
 
-// hasTag applies a filter of DescribeAutoScalingGroups.
+// hasTag reports whether g matches a DescribeAutoScalingGroups tag filter.
 func hasTag(g *autoscaling.Group, f model.Filter) bool {
 	return slices.ContainsFunc(g.Tags, func(t autoscaling.Tag) bool {
 		return *f.Name == "tag-key" && selects(f.Values, t.Key) ||

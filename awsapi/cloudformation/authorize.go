@@ -31,7 +31,8 @@ func checkName(member, name string) error {
 
 func (c *call) stored() bool { return c.stack.Phase != 0 }
 
-// requireOn finds a stack, which need not exist, and requires the call's action on it.
+// requireOn loads the named stack into c.stack and requires permission for the action on it. If the stack does not
+// exist, c.stack is a new, unsaved stack.
 func (c *call) requireOn(ctx context.Context, name string) error {
 	found, err := c.stacks.Find(ctx, c.Account(), name)
 	if err != nil {
@@ -60,7 +61,7 @@ func (c *call) requireOn(ctx context.Context, name string) error {
 	return nil
 }
 
-// requireAlso requires another action on the stack.
+// requireAlso requires permission for another action on the stack.
 func (c *call) requireAlso(action string) {
 	resource := c.stack.ARN
 	if !c.stored() { // as in AWS
@@ -69,7 +70,8 @@ func (c *call) requireAlso(action string) {
 	c.Require(iam.Request{Action: action, Resource: resource, Context: c.keys})
 }
 
-// requireOnStored is like requireOn for a stack that must exist. Tools match the messages.
+// requireOnStored is like requireOn for a stack that must exist. The error messages vary by action, and client tools
+// match on their text.
 func (c *call) requireOnStored(ctx context.Context, name string) error {
 	switch err := c.requireOn(ctx, name); {
 	case err != nil || c.stored():
@@ -107,7 +109,8 @@ func onStackIfNamed[In any](ctx context.Context, c *call, in In) (*call, error) 
 	return onStack(ctx, c, in)
 }
 
-// onAnyChangeSet finds a change set, which need not exist. An ARN decides the stack, whatever StackName says.
+// onAnyChangeSet loads a change set, which need not exist, and requires permission on its stack. A change set ARN takes
+// precedence over StackName in identifying the stack.
 func onAnyChangeSet[In any](ctx context.Context, c *call, _ In) (_ *call, err error) {
 	name, owner := c.Input().Get("ChangeSetName"), c.Input().Get("StackName")
 	if strings.HasPrefix(name, "arn:") {
@@ -156,7 +159,8 @@ func findStackOfResource(ctx context.Context, c *call, in *model.DescribeStackRe
 	return c, c.requireOn(ctx, owner.ARN)
 }
 
-// operation returns the options that all operations have, and the principal that will make the calls.
+// operation decodes the options common to all stack operations. It also returns the principal that will call other
+// services for the operation.
 func (c *call) operation(ctx context.Context) (op stack.Operation, who iam.Principal, err error) {
 	in := c.Input()
 	op = stack.Operation{

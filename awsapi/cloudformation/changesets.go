@@ -73,7 +73,7 @@ func executeChangeSet(
 func deleteChangeSet(
 	ctx context.Context, c *call, _ *model.DeleteChangeSetInput,
 ) (*model.DeleteChangeSetOutput, error) {
-	if c.changeSet == nil { // the CDK deletes without looking
+	if c.changeSet == nil { // the CDK deletes change sets without checking that they exist
 		return &model.DeleteChangeSetOutput{}, nil
 	}
 	return &model.DeleteChangeSetOutput{}, c.stacks.DeleteChangeSet(ctx, c.stack, c.changeSet)

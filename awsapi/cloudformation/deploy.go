@@ -26,7 +26,8 @@ var tagRules = tags.Rules{
 	TooMany: tags.Refusal{Reason: "ValidationError", Message: "A stack may have at most 50 tags."},
 }
 
-// document returns the text of the parameter NAMEBody, or of the object at NAMEURL, which is read as the caller.
+// document returns a document given either inline or in S3: for the name "Template", in TemplateBody or at TemplateURL.
+// The object is read with the caller's permissions.
 func (c *call) document(ctx context.Context, name string) (string, error) {
 	body, location := c.Input().Get(name+"Body"), c.Input().Get(name+"URL")
 	if location == "" {
@@ -63,7 +64,7 @@ type deployment struct {
 	rollback   *model.RollbackConfiguration
 }
 
-// compile returns the version that the request asks for.
+// compile builds a new stack version from the request's template, parameters and settings.
 func (c *call) compile(ctx context.Context, who iam.Principal, d deployment) (*stack.Version, error) {
 	old, err := c.stacks.VersionWithBody(ctx, new(*c.stack), "")
 	if err != nil {
@@ -109,6 +110,8 @@ func (c *call) compile(ctx context.Context, who iam.Principal, d deployment) (*s
 	return c.stacks.Compile(ctx, who, c.stack, in)
 }
 
+// settings applies the request's tags, notification topics and rollback configuration to s. emptied marks the lists
+// that the request explicitly clears.
 func (d *deployment) settings(s stack.Settings, emptied map[string]bool) (_ stack.Settings, err error) {
 	if d.tags != nil || emptied["Tags"] {
 		given := opt.Map(d.tags, func(t model.Tag) tags.Tag { return tags.Tag{Key: *t.Key, Value: opt.Value(t.Value)} })

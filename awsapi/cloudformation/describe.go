@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// maxPageBytes is the size of parameters and outputs at which a page of stacks ends.
+// maxPageBytes ends a DescribeStacks page once its parameters and outputs exceed this size.
 const maxPageBytes = 1 << 20
 
 func tagsOf(all map[string]string) []model.Tag {
@@ -123,7 +123,7 @@ func listStacks(ctx context.Context, c *call, in *model.ListStacksInput) (*model
 	return &model.ListStacksOutput{StackSummaries: page.Items, NextToken: page.Next}, err
 }
 
-// selects reports whether a filter is empty or has a value.
+// selects reports whether a filter is empty or contains value.
 func selects(filter []string, value string) bool {
 	return len(filter) == 0 || slices.Contains(filter, value)
 }
@@ -147,7 +147,8 @@ func describeStackEvents(
 	return &model.DescribeStackEventsOutput{StackEvents: page.Items, NextToken: page.Next}, err
 }
 
-// describeEvents returns no events for a change set, because CreateChangeSet itself reports what is invalid.
+// describeEvents lists a stack's events. For a change set it returns none, because CreateChangeSet reports validation
+// errors directly.
 func describeEvents(ctx context.Context, c *call, in *model.DescribeEventsInput) (*model.DescribeEventsOutput, error) {
 	page, err := newPager[model.OperationEvent](in.NextToken, pageSize)
 	if err != nil || c.changeSet != nil {

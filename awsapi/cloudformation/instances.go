@@ -11,18 +11,21 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// Without keys, cfn-init and cfn-signal send the instance's identity document and its signature. These never expire,
-// and guests show them to other parties. So they count only in a connection from that very instance.
+// Without access keys, cfn-init and cfn-signal authenticate with the signed instance identity document. The document
+// never expires, and guests present it to third parties, so it is accepted only on a connection from the instance
+// itself.
 
 const (
 	instanceScheme = "CFN_V1"
-	// instanceRole is the role that AWS's audit shows for an instance itself. No role of IAM can have this name.
+	// instanceRole is the role name that CloudTrail shows for an instance's own identity. No IAM role can have this
+	// name.
 	instanceRole = "aws:ec2-instance"
 )
 
 func denied(message string) error { return errs.New(errs.Denied, iam.AccessDenied, "%s", message) }
 
-// identifyInstance returns a principal for the audit log and for the policy of a VPC endpoint. IAM does not know it.
+// identifyInstance authenticates an instance by its identity document. The returned principal does not exist in IAM; it
+// is used for the audit log and for VPC endpoint policies.
 func (s *service) identifyInstance(ctx context.Context, from httpd.Origin, action, text string) (iam.Principal, error) {
 	if action != "SignalResource" && action != "DescribeStackResource" {
 		return iam.Principal{}, denied("An identity document is valid only for SignalResource and DescribeStackResource.")
@@ -43,7 +46,7 @@ func (s *service) identifyInstance(ctx context.Context, from httpd.Origin, actio
 	}, nil
 }
 
-// onStackOrOwn is like onStack, and also admits an instance to the stack that has launched it.
+// onStackOrOwn is like onStack, but also lets an instance access the stack that launched it.
 func onStackOrOwn[In any](ctx context.Context, c *call, in In) (*call, error) {
 	if c.Who.RoleName != instanceRole {
 		return onStack(ctx, c, in)

@@ -18,7 +18,8 @@ import (
 
 type parentKey struct{}
 
-// parentOf returns the stack for which a call is made, if the call is about a nested stack. No client can set it.
+// parentOf returns the parent stack if ctx belongs to an internal call on a nested stack, and nil otherwise. Clients
+// cannot set it.
 func parentOf(ctx context.Context) *stack.Stack {
 	r, _ := ctx.Value(parentKey{}).(*stack.Request)
 	return opt.Value(r).Stack
@@ -41,8 +42,8 @@ func secretParameters(ctx context.Context) (names []string) {
 
 // Type implements stack.Cloud.
 //
-// A nested stack never rolls back or cleans up by itself. It waits for its parent, because a sibling may still fail,
-// or may still use what the nested stack has replaced.
+// A nested stack never rolls back or cleans up by itself. It waits for its parent, because a sibling may still fail, or
+// may still use a resource that the nested stack has replaced.
 func (s *service) Type(name string) *stack.Type {
 	if name != stack.StackType {
 		return s.Provider.Type(name)
@@ -113,7 +114,8 @@ func nestedInput(r *stack.Request) map[string]string {
 	return in
 }
 
-// invokeNested begins an operation on a nested stack. The token of the operation tells which step has begun it.
+// invokeNested begins an operation on a nested stack. The parent's step id serves as the client request token, so a
+// repeated step recognizes the operation that it started.
 func (s *service) invokeNested(ctx context.Context, r *stack.Request, action string, in map[string]string) error {
 	in["StackName"], in["ClientRequestToken"] = cmp.Or(r.ID, nestedName(r)), r.StepID
 	_, err := s.Invoke(context.WithValue(ctx, parentKey{}, r), r, "cloudformation", action, in)
@@ -139,13 +141,14 @@ func (s *service) findNested(ctx context.Context, r *stack.Request) error {
 	return err
 }
 
-// child returns the nested stack. One that has been erased counts as deleted.
+// child returns the nested stack. If its record no longer exists, it is reported as DELETE_COMPLETE.
 func (s *service) child(ctx context.Context, r *stack.Request) (*stack.Stack, error) {
 	child, err := s.stacks.Find(ctx, r.Stack.Account, r.ID)
 	return cmp.Or(child, &stack.Stack{ARN: r.ID, Status: stack.DeleteComplete}), err
 }
 
-// nestedResumable keeps the resources that a nested stack has created before its failure: they may hold data by now.
+// nestedResumable reports whether a failed nested stack can be resumed instead of recreated. Resuming keeps the
+// resources created before the failure, which may hold data by now.
 func (s *service) nestedResumable(ctx context.Context, r *stack.Request) (bool, error) {
 	child, err := s.child(ctx, r)
 	running := child.Status == stack.CreateInProgress || child.Status == stack.UpdateInProgress
@@ -157,6 +160,8 @@ func nestedFailure(child *stack.Stack, verb string) error {
 		cmp.Or(child.Reason, child.Status))
 }
 
+// applyNested starts the nested stack's update or rollback if necessary, and returns stack.ErrPending while it is busy.
+// On success, the stack's outputs become the resource's attributes.
 func (s *service) applyNested(ctx context.Context, r *stack.Request) error {
 	child, err := s.child(ctx, r)
 	if err != nil {
@@ -202,6 +207,7 @@ func nestedRollback(r *stack.Request, child *stack.Stack) stack.Operation {
 	return op
 }
 
+// cleanNested lets a nested stack that is waiting for its parent begin its cleanup, and waits for it to finish.
 func (s *service) cleanNested(ctx context.Context, r *stack.Request) error {
 	child, err := s.child(ctx, r)
 	switch {

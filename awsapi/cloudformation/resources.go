@@ -18,7 +18,7 @@ func (c *call) noResource(logicalID string) error {
 	return template.Invalid("Resource %s does not exist for stack %s", errs.Clip(logicalID), c.Input().Get("StackName"))
 }
 
-// resourceDrift returns a function that gives the last result for a resource of the stack.
+// resourceDrift returns a function that looks up a stack resource's latest drift detection result.
 func (c *call) resourceDrift(ctx context.Context) (func(*stack.Resource) *model.StackResourceDriftInformation, error) {
 	found := map[string]*model.StackResourceDriftInformation{}
 	err := c.stacks.Drifts(ctx, c.stack, "", func(d *stack.Drift, name string) bool {
@@ -103,7 +103,8 @@ func stackDrift(st *stack.Stack) *model.StackDriftInformation {
 	return &model.StackDriftInformation{StackDriftStatus: &status, LastCheckTimestamp: opt.NonZero(st.Drift.Time)}
 }
 
-// detect reads resources as the caller, who gets to see their properties, and not as the stack's role.
+// detect runs drift detection. It reads resources as the caller rather than as the stack's role, because the result
+// reveals their properties.
 func (c *call) detect(ctx context.Context, only ...string) ([]*stack.Drift, error) {
 	who, err := c.stacks.Actor(ctx, c.stack, "", c.Who.Author())
 	if err != nil {
@@ -112,7 +113,8 @@ func (c *call) detect(ctx context.Context, only ...string) ([]*stack.Drift, erro
 	return c.stacks.DetectDrift(ctx, who, c.stack, only)
 }
 
-// detectStackDrift responds when the detection is complete. Its id belongs to the stack, which keeps the last result.
+// detectStackDrift runs drift detection synchronously. The detection id is the stack's id, since a stack keeps only its
+// latest result.
 func detectStackDrift(
 	ctx context.Context, c *call, in *model.DetectStackDriftInput,
 ) (*model.DetectStackDriftOutput, error) {

@@ -1,5 +1,5 @@
-// Package cloudformation is the front end of CloudFormation (Query protocol, version 2010-05-15). It decides the
-// permissions of that API, and converts between its model and package stack. Package provider has the resource types.
+// Package cloudformation is the front end of CloudFormation (Query protocol, version 2010-05-15). It authorizes
+// requests, and converts between the API model and package stack. Package provider has the resource types.
 package cloudformation
 
 import (
@@ -30,7 +30,7 @@ func Service() awsapi.Service {
 	return awsapi.Service{Declaration: stack.Declaration(), Open: open}
 }
 
-// service implements stack.Cloud, with nested stacks besides the provider's types.
+// service implements stack.Cloud. It adds nested stacks to the provider's resource types.
 type service struct {
 	*provider.Provider
 	env     awsapi.Environment
@@ -42,7 +42,7 @@ type service struct {
 type call struct {
 	*queryserver.Request
 	*service
-	stack     *stack.Stack     // on which the action is authorized; may be one that is not stored
+	stack     *stack.Stack     // the stack that the action is authorized on; may not exist yet
 	changeSet *stack.ChangeSet // may be nil
 	keys      tags.Conditions
 	emptied   map[string]bool // lists that are given without items, which differs from leaving them out

@@ -24,7 +24,7 @@ func getTemplate(ctx context.Context, c *call, in *model.GetTemplateInput) (*mod
 	return &model.GetTemplateOutput{TemplateBody: &body, StagesAvailable: []string{"Original", "Processed"}}, nil
 }
 
-// givenTemplate returns the template of the stack, or else that of the request.
+// givenTemplate parses the named stack's template or, if there is no stack, the template in the request.
 func (c *call) givenTemplate(ctx context.Context) (*template.Template, error) {
 	if c.stack != nil {
 		v, err := c.stacks.VersionWithBody(ctx, c.stack, "")
@@ -110,7 +110,7 @@ func optionalText(v any) *string {
 	return new(template.Text(v))
 }
 
-// validateTemplate checks what does not depend on the values of parameters.
+// validateTemplate runs the checks that do not depend on parameter values.
 func validateTemplate(
 	ctx context.Context, c *call, _ *model.ValidateTemplateInput,
 ) (*model.ValidateTemplateOutput, error) {

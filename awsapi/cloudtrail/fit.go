@@ -76,7 +76,7 @@ func fitText(text string, limit int) string {
 	return text
 }
 
-// encodedSize returns the most bytes that a value has in JSON.
+// encodedSize returns an upper bound on a value's size in JSON.
 func encodedSize(value any) (size int) {
 	switch v := value.(type) {
 	case string:

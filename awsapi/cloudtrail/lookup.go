@@ -30,8 +30,8 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	}})
 }
 
-// token is the form of NextToken: whether records were missing from an earlier page, and where the next page begins.
-// Nothing comes before the key "0".
+// token matches a NextToken, which records whether an earlier page was missing records, and the key at which the next
+// page begins. "0" is the lowest key.
 var token = regexp.MustCompile(`^(whole|partial)-([0-9a-f-]{1,64})$`)
 
 // lookupEvents returns the records of all nodes that respond. If a node does not respond, the list ends with an error

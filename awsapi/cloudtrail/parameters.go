@@ -15,18 +15,18 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/audit"
 )
 
-// Limits of a record, in bytes.
+// Size limits for an audit record, in bytes.
 const (
-	maxParameters = 256 << 10 // in JSON; each of the 1,000 items of the longest list still has 260 bytes
+	maxParameters = 256 << 10 // all parameters as JSON; leaves 260 bytes for each item of a 1,000-item list
 	maxDocument   = 100 << 10 // maximum size of a response in XML, as in AWS
-	maxValue      = 40 << 10  // more than any policy may have
-	shortValue    = 256       // short value of a value of a refused call
+	maxValue      = 40 << 10  // a single value; larger than any policy document
+	shortValue    = 256       // a single value in a rejected call
 
-	// The record of a refused call is small, because anybody can make such calls. Beyond refusedItems its lists keep
-	// only their first item, and beyond refusedMembers it gets no further fields.
+	// Records of rejected calls are kept small, because anybody can make such calls. Past refusedItems bytes, lists
+	// keep only their first item. Past refusedMembers bytes, further fields are dropped.
 	refusedItems      = 2 << 10
 	refusedMembers    = 6 << 10
-	refusedParameters = 8 << 10 // in JSON
+	refusedParameters = 8 << 10 // all parameters of a rejected call, as JSON
 )
 
 const (
@@ -53,7 +53,8 @@ func secret(name string) bool {
 // signInSecrets are the fields that hold secrets only in calls for signing in.
 var signInSecrets = []string{"code", "codeverifier", "dpop"}
 
-// topicSecrets are the same for SNS. The URL of an endpoint may contain a password or a token.
+// topicSecrets are the fields that hold secrets only in SNS calls. The URL of an endpoint may contain a password or a
+// token.
 var topicSecrets = []string{"Message", "Subject", "MessageAttributes", "Endpoint"}
 
 // mayBeURL matches the names of the fields of requests that take URLs. Other fields are never redacted for their
@@ -75,15 +76,15 @@ type cleaner struct {
 	record  *audit.Record    // collects the resources that the fields refer to
 	secrets awshttp.Redactor // may be nil
 	refused bool
-	hid     bool // there was a secret
-	echoes  bool // the request had one of secrets, which the response may repeat in any encoding
-	longest int  // bytes of a value
+	hid     bool // a secret was redacted
+	echoes  bool // the request contained a value known to secrets, which the response may repeat in any encoding
+	longest int  // maximum size of one value, in bytes
 	spent   int  // approximate output size so far, in bytes
 	types   map[ids.Kind]string
 }
 
-// document returns the fields of a request or a response as a record has them, or nil if there are none. The result has
-// at most maxParameters bytes in JSON.
+// document redacts and truncates a request's or response's fields for the audit record. It returns nil if there are
+// none. The result has at most maxParameters bytes in JSON.
 func (c *cleaner) document(members map[string]any) map[string]any {
 	if attribute, _ := members["Attribute"].(string); strings.EqualFold(attribute, "userData") &&
 		members["Value"] != nil {
@@ -112,10 +113,10 @@ func clipValue(text string, most int) string {
 }
 
 // neverSecret matches the fields that identify the affected resources and who was granted access. The author of a
-// template chooses what counts as a secret, and must not hide these.
+// CloudFormation template chooses what counts as a secret, and must not hide these.
 var neverSecret = regexp.MustCompile(`(Name|Arn|ARN|Id)s?$|Policy$|PolicyDocument$|Boundary$|Cidr|^IpProtocol$`)
 
-// redact hides the secrets of a service that calls for a principal.
+// redact hides the secrets known to a service, such as CloudFormation, that is calling on a principal's behalf.
 func (c *cleaner) redact(text string) string {
 	if c.secrets == nil {
 		return text
@@ -133,7 +134,7 @@ func (c *cleaner) clean(name string, value any) any {
 	if list, ok := value.([]any); value == nil || ok && len(list) == 0 {
 		return nil
 	}
-	// In other services, a message is the text of a status.
+	// Message is secret only in KMS and SNS. Elsewhere it is a status text.
 	if secret(name) || c.record.Source == "kms.amazonaws.com" && (name == "Message" || name == "Mac") ||
 		c.record.Source == "cloudformation.amazonaws.com" && (name == "ParameterValue" || name == "TemplateBody") ||
 		c.record.Source == "sns.amazonaws.com" && slices.Contains(topicSecrets, name) ||
@@ -228,7 +229,7 @@ func (c *cleaner) addResource(name, value string) {
 	}
 }
 
-// typeOf returns the type of the resources of a kind, such as AWS::EC2::NetworkInterface.
+// typeOf returns the resource type name for an EC2 id kind, such as AWS::EC2::NetworkInterface.
 func (c *cleaner) typeOf(kind ids.Kind) string {
 	name, known := c.types[kind]
 	if !known {

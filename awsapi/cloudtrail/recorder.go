@@ -20,14 +20,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/audit"
 )
 
-// maxText is the length of a user agent or an error message in a record, as in AWS.
+// maxText is the maximum length of a user agent or an error message in a record, as in AWS.
 const maxText = 1024
 
 // Recorder is the awshttp.Observer that records the calls of all front ends.
 type Recorder struct {
 	Region     string
-	Account    string     // gets the calls of unknown callers
-	Management *audit.Log // calls that are not about objects, if the caller is known or has changed something
+	Account    string     // the account under which unidentified callers are logged
+	Management *audit.Log // management events, if the caller is known or changed something
 	Data       *audit.Log // all other calls, so that they cannot displace management events; nil drops them
 	Failed     func(error)
 
@@ -37,7 +37,8 @@ type Recorder struct {
 // Observe implements awshttp.Observer.
 func (c *Recorder) Observe(e *awshttp.Event) {
 	invokedBy := ""
-	if e.Remote == nil && strings.HasSuffix(e.UserAgent, ".amazonaws.com") { // only a service's call has no address
+	// Only internal calls between services have no remote address.
+	if e.Remote == nil && strings.HasSuffix(e.UserAgent, ".amazonaws.com") {
 		invokedBy = e.UserAgent
 	}
 	c.observe(e, invokedBy)
@@ -48,8 +49,8 @@ type members map[string]any
 
 func (m members) Members() map[string]any { return m }
 
-// ObserveServiceCall records what a service has done in a principal's name. Calls about objects are management events
-// too, because they are few.
+// ObserveServiceCall records a call that a service made on a principal's behalf. Even object-level calls are logged as
+// management events, because they are few.
 func (c *Recorder) ObserveServiceCall(call *iam.ServiceCall) {
 	service, _, _ := strings.Cut(call.Action, ":")
 	e := &awshttp.Event{
@@ -115,8 +116,9 @@ func (c *Recorder) observe(e *awshttp.Event, invokedBy string) {
 	}
 }
 
-// forOwner returns the record of a call for another account, whose resource the call has reached. As in AWS, the owner
-// learns only the IDs of the caller. All principals of the caller's account have one share of the owner's log.
+// forOwner returns the copy of a cross-account call's record that the resource owner receives. As in AWS, the owner
+// learns only the caller's IDs. All principals of the calling account count as one caller for their share of the
+// owner's log space.
 func forOwner(r audit.Record, owner string) *audit.Record {
 	r.Account, r.Caller, r.ErrorMessage = owner, r.Identity.AccountID, ""
 	switch r.Name {
@@ -130,8 +132,8 @@ func forOwner(r audit.Record, owner string) *audit.Record {
 	return &r
 }
 
-// forUse returns the record for the owner of a key or an object that a service has used for a call. The record has
-// nothing of the call's parameters or result.
+// forUse returns the record for the owner of a key or an object that a service has used for a call. The record omits
+// the call's parameters and result.
 func forUse(call *audit.Record, u iam.ServiceUse) *audit.Record {
 	service, name, _ := strings.Cut(u.Action, ":")
 	r := forOwner(audit.Record{
@@ -153,7 +155,7 @@ func forUse(call *audit.Record, u iam.ServiceUse) *audit.Record {
 	return r
 }
 
-// Gap returns the record which tells an account that the calls to a lost node are missing from some time on.
+// Gap returns a record that tells an account that a lost node's audit records are missing from the given time onward.
 func Gap(region, account, node, since string) *audit.Record {
 	return &audit.Record{
 		Version: "1.08", Type: "AwsServiceEvent", Time: time.Now().UTC().Truncate(time.Second), Region: region,
@@ -181,8 +183,8 @@ func aboutObjects(e *awshttp.Event) bool {
 	return false
 }
 
-// operatorReads reports whether a call is one of the many by which the operator's commands look through all accounts,
-// or by which the console follows the state of the server.
+// operatorReads reports whether a call is a routine, high-volume read: an admin command scanning all accounts, or the
+// console polling the server's state.
 func operatorReads(e *awshttp.Event) bool {
 	if e.Service == "admin" {
 		// GetOwnAccess is always recorded, because it is how a thief would find out what a stolen key can do.
@@ -203,7 +205,8 @@ func (c *Recorder) record(t *translator, e *awshttp.Event, name string, data boo
 		ReadOnly: readOnly(name), ErrorCode: e.Code, Identity: identity(e.Principal),
 		Account: cmp.Or(e.Account, c.Account), UserAgent: clip(e.UserAgent), Management: !data, Category: "Management",
 	}
-	if e.Principal != nil { // all sessions of a role have one share, and the operator's commands have their own
+	// Log space is shared per Caller: a role's sessions count as one, and admin commands separately.
+	if e.Principal != nil {
 		r.Caller = e.Principal.Issuer() + " " + strconv.FormatBool(e.AccessKey != "")
 	}
 	if e.Service == "admin" {
@@ -299,7 +302,8 @@ func addLoginResult(r *audit.Record) {
 
 // readOnly reports whether an action changes nothing. The responses of such actions are not recorded.
 func readOnly(action string) bool {
-	if action == "GetSessionToken" || action == "GetFederationToken" { // their responses say whose an access key is
+	// Their responses link an access key to its owner.
+	if action == "GetSessionToken" || action == "GetFederationToken" {
 		return false
 	}
 	return action != "SignalResource" && slices.ContainsFunc([]string{

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/audit"
 )
 
-// response returns the members of a response in XML or JSON, as document does; nil if there are none. The result may
-// use the memory of t until that is reset.
+// response converts an XML or JSON response to its redacted audit form, or returns nil if it has no fields. The result
+// is valid only until t is reset.
 func (c *cleaner) response(t *translator, output []byte) any {
 	if !bytes.HasPrefix(output, []byte("<")) {
 		var members map[string]any
@@ -40,7 +40,7 @@ func (c *cleaner) response(t *translator, output []byte) any {
 	return audit.Compact(t.out)
 }
 
-// The most that a translator keeps for the next response.
+// Limits on the buffer and the cache that a translator retains between responses.
 const (
 	maxKeptBytes   = 256 << 10
 	maxKeptMembers = 2048
@@ -54,8 +54,8 @@ type translator struct {
 	rest    []byte
 	out     []byte
 	root    member
-	members int       // below root
-	seen    []*member // in this response
+	members int       // number of cached members below root
+	seen    []*member // members seen in the current response
 }
 
 // member caches the translation of an element name at one position in a document.
@@ -71,10 +71,10 @@ type member struct {
 	after *member // the member that followed it
 
 	children map[string]*member
-	item     *member // if it is a list
+	item     *member // the member for its items, if it is a list
 }
 
-// reset forgets a response.
+// reset clears the per-response state.
 func (t *translator) reset() {
 	for _, m := range t.seen {
 		m.xml, m.json = nil, nil
@@ -124,16 +124,16 @@ func (t *translator) peek() []byte {
 	return nil
 }
 
-// open reads the next start tag, and reports whether it is an end tag too.
+// open reads the next start tag, and reports whether it is self-closing.
 func (t *translator) open() (empty bool) { return bytes.HasSuffix(t.tag(), []byte("/")) }
 
-// tag reads up to the end of the next tag. Text has no ">" of its own.
+// tag reads up to the end of the next tag. A ">" in text is always escaped.
 func (t *translator) tag() (read []byte) {
 	read, t.rest, _ = bytes.Cut(t.rest, []byte(">"))
 	return read
 }
 
-// element translates the next element, which is the value of a member or in its list.
+// element translates the next element. If its XML equals m's previous element, the cached JSON is reused.
 func (t *translator) element(m *member) {
 	if m.xml == nil {
 		t.seen = append(t.seen, m)

@@ -51,7 +51,7 @@ func (s *service) encodeComposite(a *alarm.Alarm) model.CompositeAlarm {
 	return out
 }
 
-// relatives returns the children or the parents that a request asks for.
+// relatives returns the alarms that ChildrenOfAlarmName or ParentsOfAlarmName selects.
 func relatives(tx table.Tx, in *model.DescribeAlarmsInput) (all []*alarm.Alarm, _ error) {
 	if len(in.AlarmNames)+len(in.AlarmTypes) > 0 || in.AlarmNamePrefix+in.ActionPrefix+in.StateValue != "" ||
 		in.ChildrenOfAlarmName != "" && in.ParentsOfAlarmName != "" {

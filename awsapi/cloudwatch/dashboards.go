@@ -16,7 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
-// findDashboards is like service.find for dashboards.
+// findDashboards loads the named dashboards, and requires permission on each for the request's action and any further
+// actions.
 func findDashboards(r *request, names []string, keys tags.Conditions, further ...string) (call, error) {
 	c := call{request: r}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {

@@ -16,7 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/dashboard"
 )
 
-// onTables builds an action that runs in a transaction. So policies see the tags that resources have at the commit.
+// onTables builds an action that runs in a transaction, so that IAM conditions see the resources' tags as of the
+// commit.
 func onTables[In, Found, Out any](
 	s *service, find func(context.Context, *request, In) (Found, error),
 	perform func(context.Context, Found, In) (Out, error),
@@ -31,7 +32,7 @@ type call struct {
 	dashboards []*dashboard.Dashboard
 }
 
-// require requires the request's action, and further ones, on a resource that has some tags.
+// require requires permission on arn for the request's action and any further actions. own holds the resource's tags.
 func require(r *request, arn string, own map[string]string, keys tags.Conditions, further []string) {
 	q := iam.Request{Resource: arn, Context: maps.Collect(maps.All(keys))}
 	tags.AddResource(q.Context, tags.FromMap(own))
@@ -40,7 +41,7 @@ func require(r *request, arn string, own map[string]string, keys tags.Conditions
 	}
 }
 
-// toTag returns the further actions that a new resource needs for its tags.
+// toTag returns the additional IAM actions needed to create a resource with the given tags.
 func toTag(given []model.Tag) []string {
 	if len(given) == 0 {
 		return nil
@@ -48,7 +49,7 @@ func toTag(given []model.Tag) []string {
 	return []string{"cloudwatch:TagResource"}
 }
 
-// find requires the request's action, and further ones, on some alarms.
+// find loads the named alarms, and requires permission on each for the request's action and any further actions.
 func (s *service) find(r *request, names []string, keys tags.Conditions, further ...string) (call, error) {
 	c := call{request: r}
 	if len(names) == 0 {
@@ -85,7 +86,8 @@ func (s *service) findPut(_ context.Context, r *request, in *model.PutMetricAlar
 	return s.find(r, []string{in.AlarmName}, keys, toTag(in.Tags)...)
 }
 
-// findComposite also requires the action on the children, whose states the alarm shows and whose deletion it prevents.
+// findComposite requires permission on a composite alarm and on its children, because it reveals their states and
+// prevents their deletion.
 func (s *service) findComposite(_ context.Context, r *request, in *model.PutCompositeAlarmInput) (call, error) {
 	keys := keysOfAlarm(in.Tags, in.AlarmActions, in.OKActions, in.InsufficientDataActions)
 	c, err := s.find(r, []string{in.AlarmName}, keys, toTag(in.Tags)...)
@@ -132,7 +134,7 @@ func (s *service) findState(_ context.Context, r *request, in *model.SetAlarmSta
 	return c, err
 }
 
-// findByARN is like find for one alarm or dashboard. As in AWS, only a change needs an alarm that exists.
+// findByARN is like find for one alarm or dashboard. As in AWS, listing the tags of a nonexistent alarm succeeds.
 func (s *service) findByARN(r *request, arn string, keys tags.Conditions) (c call, err error) {
 	var found bool
 	if name, ok := strings.CutPrefix(arn, dashboard.ARN(r.Who.AccountID, "")); ok {

@@ -47,7 +47,7 @@ func encodeQuery(q metric.Query) model.MetricDataQuery {
 	return out
 }
 
-// datapoint identifies one value of the results. A token has the first datapoint of its page.
+// datapoint identifies one value of the results. A page token encodes the page's first datapoint.
 type datapoint struct {
 	time   int64
 	series int

@@ -1,5 +1,5 @@
-// Package cloudwatch implements CloudWatch's actions, in the protocols Query, JSON and CBOR. It asks for permission and
-// translates types. The rules are in the packages metric, alarm and dashboard of core/services.
+// Package cloudwatch implements CloudWatch's actions, over the Query, JSON and CBOR protocols. It authorizes requests
+// and translates types. The logic is in the packages metric, alarm and dashboard of core/services.
 package cloudwatch
 
 import (

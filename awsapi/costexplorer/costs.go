@@ -37,7 +37,7 @@ type sum struct {
 }
 
 // parseMetrics accepts metric names as spelled in the API reference or in the model's enum. Without discounts and
-// reservations, all costs are equal.
+// reservations, all cost metrics are equal.
 func parseMetrics(names []string) (metrics []string, _ error) {
 	all := []string{
 		"AmortizedCost", "BlendedCost", "NetAmortizedCost", "NetUnblendedCost", "UnblendedCost", quantityMetric,
@@ -88,6 +88,8 @@ func (s *service) getCostAndUsageWithResources(
 	return (*model.GetCostAndUsageWithResourcesResponse)(out), err
 }
 
+// getCostAndUsage returns costs by period and group. Pages are counted in groups, so a period can span pages. A page
+// token holds the last position returned: a four-digit period index followed by the group's keys.
 func (s *service) getCostAndUsage(
 	ctx context.Context, r *awsjson.Request, in *model.GetCostAndUsageRequest,
 ) (*model.GetCostAndUsageResponse, error) {
@@ -133,9 +135,10 @@ func (s *service) getCostAndUsage(
 	return out, nil
 }
 
-// sumUp fills a page. It keeps little more than that page in memory.
+// sumUp totals the query's charges by period and group, and fills a page with the totals. cuts holds the period
+// boundaries. Totals that sort beyond the page are dropped early to bound memory.
 func (s *service) sumUp(ctx context.Context, q *query, cuts []int64, by []attribute, page *awshttp.Pager[*sum]) error {
-	sums, last := map[string]*sum{}, "" // keyed by position; those after the last were dropped
+	sums, last := map[string]*sum{}, "" // keyed by page position; positions after last have been dropped
 	err := s.each(ctx, q, func(i *item) error {
 		next, _ := slices.BinarySearch(cuts, i.Start+1)
 		keys := opt.Map(by, func(a attribute) string { return a(i) })

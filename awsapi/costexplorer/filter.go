@@ -12,14 +12,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/usage"
 )
 
-// maxExpressions limits a filter, which is evaluated for every charge.
+// maxExpressions limits the size of a filter, which is evaluated for every charge.
 const maxExpressions = 50
 
 // item is a charge as filters and groups see it.
 type item struct {
 	*usage.Charge
 	region  string
-	encoded string // the tags that decoded has
+	encoded string // the encoded tags that decoded caches
 	decoded map[string]string
 }
 

@@ -115,7 +115,8 @@ func (s *service) each(ctx context.Context, q *query, found func(*item) error) e
 	})
 }
 
-// newPager returns a pager whose tokens are valid only for the same request, which must come without its token.
+// newPager returns a pager whose tokens are valid only for the same request. The caller must clear the request's own
+// token field.
 func newPager[T any](request any, token *string, limit int) (*awshttp.Pager[T], error) {
 	text, _ := json.Marshal(request) // it was decoded from JSON
 	return awshttp.NewPager[T](strconv.FormatUint(xxhash.Sum64(text), 36), opt.Value(token), limit,

@@ -16,7 +16,8 @@ import (
 
 const pageValues, maxValueBytes = 1000, 16 << 20
 
-// distinct fills a page with the values that pick finds and that contain a text, and returns the number of all.
+// distinct fills a page with the distinct values that pick extracts from the charges, keeping those that contain
+// search. It returns the total across all pages.
 func (s *service) distinct(
 	ctx context.Context, q *query, search *string, page *awshttp.Pager[string], pick func(*item) []string,
 ) (total int, _ error) {

@@ -22,7 +22,7 @@ const (
 	cloud          = "CLOUD"
 )
 
-// planner checks the document of a policy, fills in its defaults, and translates it.
+// planner validates a lifecycle policy's details, fills in defaults, and translates them to a lifecycle.Plan.
 type planner struct {
 	peer string // the region to which the account can copy, if any
 	now  time.Time
@@ -189,7 +189,7 @@ func (pl planner) schedule(in *model.Schedule, p *lifecycle.Plan) (s lifecycle.S
 }
 
 func period(interval *int, unit string) (lifecycle.Period, error) {
-	n := min(opt.Value(interval), 1<<20) // against an overflow
+	n := min(opt.Value(interval), 1<<20) // avoids overflow
 	p := map[string]lifecycle.Period{
 		"DAYS": {Days: n}, "WEEKS": {Days: 7 * n}, "MONTHS": {Months: n}, "YEARS": {Months: 12 * n},
 	}[unit]

@@ -37,7 +37,8 @@ func (s *service) findNew(
 	return r, nil
 }
 
-// checkPolicy checks the role and the description. A change of any part of a policy changes what the role is used for.
+// checkPolicy validates the execution role and the description. It requires iam:PassRole for every change, because any
+// change affects what the role is used for.
 func (s *service) checkPolicy(ctx context.Context, r *awsjson.Request, p *lifecycle.Policy) error {
 	if !roleARN.MatchString(p.Role) {
 		return lifecycle.Invalidf("ExecutionRoleArn must be the ARN of a role.")
@@ -69,7 +70,8 @@ func (s *service) setDetails(ctx context.Context, c call, d *model.PolicyDetails
 	return err
 }
 
-// overlay returns a copy of the first document, with the fields that the later ones have. Any of them may be nil.
+// overlay merges policy details into a new value. Nonzero fields of later documents take precedence. Any document may
+// be nil.
 func overlay(documents ...*model.PolicyDetails) *model.PolicyDetails {
 	out := new(model.PolicyDetails)
 	for _, d := range documents {
@@ -121,7 +123,8 @@ func (s *service) updateLifecyclePolicy(
 		CreateInterval: in.CreateInterval, RetainInterval: in.RetainInterval, CopyTags: in.CopyTags,
 		ExtendDeletion: in.ExtendDeletion, CrossRegionCopyTargets: in.CrossRegionCopyTargets, Exclusions: in.Exclusions,
 	})
-	if !reflect.ValueOf(*changes).IsZero() { // a policy can be disabled even if the region of its copies is gone
+	// Skip validation otherwise, so a policy whose copy region is gone can still be disabled.
+	if !reflect.ValueOf(*changes).IsZero() {
 		kept := new(model.PolicyDetails)
 		if err := json.Unmarshal(p.Details, kept); err != nil {
 			return nil, err

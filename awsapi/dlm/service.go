@@ -80,7 +80,8 @@ func (s *service) arn(r *awsjson.Request, id string) string {
 	return lifecycle.ARN(s.env.Region, r.Who.AccountID, id)
 }
 
-// find requires the action on the policy with an id or an ARN, with the given tags.
+// find loads a lifecycle policy by id or ARN and requires permission for the action on it. The given tags become
+// request condition keys.
 func (s *service) find(r *awsjson.Request, name string, given []tags.Tag) (call, error) {
 	id, keys := strings.TrimPrefix(name, s.arn(r, "")), tags.OfRequest(given)
 	p, err := lifecycle.Load(r.Tx, id)

@@ -17,7 +17,7 @@ import (
 
 const (
 	maxPage   = 10000
-	tokenLife = 7 * 24 * time.Hour // what EBS promises
+	tokenLife = 7 * 24 * time.Hour // the block token lifetime in AWS
 )
 
 // token returns the token for a block of a snapshot, and for the page that begins with it.
@@ -37,7 +37,7 @@ func (s *service) list(
 ) (page []chunk.Change, out model.ListSnapshotBlocksResponse, err error) {
 	size, from := opt.Or(p.size, maxPage), int64(opt.Value(p.startingIndex))
 	if next := p.token; next != "" {
-		text, _ := base64.StdEncoding.DecodeString(next) // any fault shows in the comparison
+		text, _ := base64.StdEncoding.DecodeString(next) // a malformed token fails the comparison below
 		if from, _ = strconv.ParseInt(strings.TrimPrefix(string(text), second+"/"), 10, 32); from < 0 ||
 			token(second, from) != next {
 			return nil, out, exception(validation, "INVALID_PAGE_TOKEN", "The page token is not valid.")

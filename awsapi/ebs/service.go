@@ -71,7 +71,7 @@ func exception(name errs.Reason, reason, format string, args ...any) error {
 	return e
 }
 
-// exceptionOf converts an error of package compute.
+// exceptionOf converts an error from package compute to an EBS exception.
 func exceptionOf(err error) error {
 	e, ok := errors.AsType[*errs.E](err)
 	if ok && e.Reason == validation && e.Detail == nil { // a violation of the model's constraints
@@ -119,7 +119,7 @@ func onSnapshot[In, Out any](
 	}, perform)
 }
 
-// require requires the request's action on a snapshot.
+// require requires permission for the request's action on a snapshot.
 func (s *service) require(ctx context.Context, r *awsjson.Request, id string) error {
 	if ids.Check(ids.Snapshot, id) != nil {
 		return exception(validation, "INVALID_SNAPSHOT_ID", "The snapshot ID '%.64s' is not valid.", id)

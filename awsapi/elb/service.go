@@ -1,6 +1,6 @@
-// Package elb implements version 2012-06-01 of Elastic Load Balancing, for classic load balancers. An action is a
-// function that translates between the API model and the records of core/services/balancer, which checks the records.
-// Its first function, in permissions.go or package elbserver, finds its resources.
+// Package elb implements version 2012-06-01 of Elastic Load Balancing, for classic load balancers. Each action is a
+// pair of functions. The first, in permissions.go or package elbserver, loads the resources and declares the required
+// permissions. The second translates between the API model and core/services/balancer, which does the validation.
 package elb
 
 import (
@@ -15,7 +15,7 @@ import (
 
 type call = elbserver.Call
 
-// Service returns the API of Classic Load Balancers, which shares its rows with ELBv2.
+// Service returns the Classic Load Balancer API. Its tables are declared by ELBv2.
 func Service() awsapi.Service { return awsapi.Service{Open: open} }
 
 func open(env awsapi.Environment) (awshttp.Service, error) {

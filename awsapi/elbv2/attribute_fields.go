@@ -14,8 +14,8 @@ import (
 // attributes maps the keys of a resource's attributes to the fields of its record.
 type attributes map[string]field
 
-// field reads and writes a field of a record as text. If the field cannot hold what set was given, get returns
-// something else.
+// field reads and writes a field of a record as text. set does not validate: a value is invalid if get does not return
+// it afterward.
 type field struct {
 	get func() string
 	set func(string)
@@ -33,7 +33,7 @@ func choice(p *bool, off, on string) field {
 	}
 }
 
-// text is a field that is empty while it has its default.
+// text is a string field in which "" means the default.
 func text(p *string, byDefault string) field {
 	return field{
 		get: func() string { return cmp.Or(*p, byDefault) },
@@ -68,7 +68,7 @@ func (f field) orOff(off int) field {
 	}
 }
 
-// header is the entry of a header whose name is given with underscores.
+// header is a field backed by one entry of an HTTP header map. Underscores in name become hyphens.
 func header(p *map[string]string, name string) field {
 	name = strings.ReplaceAll(name, "_", "-")
 	return field{
@@ -85,7 +85,7 @@ func header(p *map[string]string, name string) field {
 	}
 }
 
-// set changes nothing if it fails.
+// set assigns an attribute. If the key or the value is invalid, it returns an error and changes nothing.
 func (all attributes) set(key, value string) error {
 	f, known := all[key]
 	if !known {
@@ -102,7 +102,7 @@ func (all attributes) set(key, value string) error {
 
 type attribute = struct{ Key, Value *string }
 
-// exchange sets the given attributes, and writes all attributes to out. The error names all that were not set.
+// exchange sets the given attributes, and writes all attributes to out. The error lists every rejected attribute.
 func exchange[A ~attribute](all attributes, given []A, out *[]A) error {
 	var refusals []error
 	seen := map[string]bool{}

@@ -13,7 +13,8 @@ import (
 
 const authenticateOIDC, validateJWT = "authenticate-oidc", "jwt-validation"
 
-// takeAuthentication decodes the action that must precede the others, if there is one, and sets the rule's secret.
+// takeAuthentication decodes a rule's OIDC or JWT action, if any, which must come first, and returns the remaining
+// actions. It also sets the rule's client secret.
 func takeAuthentication(
 	c *call, rule *balancer.Rule, all []model.Action,
 ) (first balancer.Action, others []model.Action, err error) {

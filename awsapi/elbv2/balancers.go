@@ -158,7 +158,7 @@ func unsupported(name, value string) error {
 	return balancer.Invalid("The value '%s' of %s is not supported by this server", value, name)
 }
 
-// describeCapacityReservation describes a load balancer without a reservation, since no action makes one.
+// describeCapacityReservation always reports no reservation, since no supported action creates one.
 func describeCapacityReservation(
 	_ *call, _ *model.DescribeCapacityReservationInput, out *model.DescribeCapacityReservationOutput,
 ) error {

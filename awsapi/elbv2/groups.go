@@ -190,7 +190,7 @@ func describeTargetHealth(c *call, in *model.DescribeTargetHealthInput, out *mod
 	out.TargetHealthDescriptions = opt.Map(all, func(h balancer.Health) model.TargetHealthDescription {
 		target := &model.TargetDescription{Id: &h.ID, Port: &h.Port}
 		if g.ByIP {
-			zone, _ := c.Zone(g, h.ID) // does not read the metadata store for an address
+			zone, _ := c.Zone(g, h.ID) // cannot fail: IP targets need no metadata store read
 			target.AvailabilityZone = opt.NonZero(zone)
 		}
 		return model.TargetHealthDescription{

@@ -36,7 +36,7 @@ func findListener(c *call, in *model.ModifyListenerInput) error {
 	return err
 }
 
-// listenerKeys returns the keys for the protocol and the security policy that a listener will have.
+// listenerKeys returns the IAM condition keys for the protocol and the security policy that a listener will have.
 func listenerKeys(c *call, givenProtocol, givenPolicy *string) elbserver.Keys {
 	keys, old := c.RequestKeys(), opt.Value(c.Resource.Listener)
 	protocol := cmp.Or(balancer.Protocol(opt.Value(givenProtocol)), old.Protocol)

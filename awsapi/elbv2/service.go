@@ -1,6 +1,7 @@
 // Package elbv2 implements version 2015-12-01 of Elastic Load Balancing, for application and network load balancers.
-// An action is a function that translates between the API model and the records of core/services/balancer, which checks
-// the records. Its first function, in permissions.go or package elbserver, finds its resources.
+// Each action is a pair of functions. The first, in permissions.go or package elbserver, loads the resources and
+// declares the required permissions. The second translates between the API model and core/services/balancer, which does
+// the validation.
 package elbv2
 
 import (
@@ -80,7 +81,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 // maxNamed limits the names or ARNs in a request.
 const maxNamed = 20
 
-// findAll returns the resources with some ARNs.
+// findAll returns the resources with the given ARNs.
 func findAll(c *call, kind balancer.Kind, arns []string) ([]balancer.Resource, error) {
 	if len(arns) > maxNamed {
 		return nil, balancer.Invalid("At most %d ARNs can be specified", maxNamed)
@@ -88,7 +89,7 @@ func findAll(c *call, kind balancer.Kind, arns []string) ([]balancer.Resource, e
 	return elbserver.Try(arns, func(arn string) (balancer.Resource, error) { return c.Find(kind, arn) })
 }
 
-// checkSelection returns an error if a request has more than one of the given members, or fewer than least.
+// checkSelection returns an error if a request has more than one of the given parameters, or fewer than least.
 func checkSelection(c *call, least int, members ...string) error {
 	given := slices.DeleteFunc(c.Input().Names(), func(name string) bool { return !slices.Contains(members, name) })
 	switch {

@@ -164,7 +164,8 @@ func addTrustStoreRevocations(
 	return nil
 }
 
-// splitRevocations returns the lists with some IDs, and the others.
+// splitRevocations partitions the trust store's revocation lists into those with the given IDs and the rest. An unknown
+// ID is an error.
 func splitRevocations(c *call, ids []int64) (named, others []balancer.RevocationList, err error) {
 	for _, l := range c.Resource.TrustStore.Revocations {
 		if slices.Contains(ids, l.ID) {

@@ -101,8 +101,8 @@ func (s *server) getAccountSummary(
 	return &model.GetAccountSummaryResponse{SummaryMap: m}, err
 }
 
-// getAccountAuthorizationDetails lists users, groups, roles and policies. Of AWS's policies it has those that are in
-// use.
+// getAccountAuthorizationDetails lists users, groups, roles and policies. AWS managed policies are included only if
+// they are in use.
 func (s *server) getAccountAuthorizationDetails(
 	ctx context.Context, c *call, in *model.GetAccountAuthorizationDetailsRequest,
 ) (*model.GetAccountAuthorizationDetailsResponse, error) {

@@ -4,7 +4,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
 )
 
-// actions returns the actions that are built, each with the resource on which policies must allow it.
+// actions returns the implemented actions, each with the resource type that it is authorized against.
 func (s *server) actions() map[string]action {
 	return map[string]action{
 		"CreateUser":                    handle(s.createUser, "user"),

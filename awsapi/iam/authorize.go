@@ -12,14 +12,15 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// resource is the resource that an action is authorized against. It is "*" or a type of resource, as in ARNs; with a
-// slash at its end it means a list of them. "source" is the entity in the parameter PolicySourceArn or Arn, "key" the
-// user of an access key, "linked" a new service-linked role, and "task" the role of a deletion task.
+// resource selects the resource that an action is authorized against. It is "*", an ARN resource type such as "user",
+// or a type with a trailing slash for list actions. There are four special values: "source" is the entity in the
+// PolicySourceArn or Arn parameter, "key" is an access key's user, "linked" is a new service-linked role, and "task" is
+// a deletion task's role.
 type resource string
 
 var entityARN = regexp.MustCompile(`^arn:aws:iam::(?:\d{12}|aws):([a-z-]+)/[\x21-\x7E]+$`)
 
-// kind returns the kind of entities of a resource type, or 0.
+// kind returns the entity kind for a resource type, or 0.
 func (on resource) kind() iam.Kind {
 	for k := iam.KindUser; k <= iam.KindMFADevice; k++ {
 		if k.String() == string(on) {
@@ -86,13 +87,13 @@ func (c *call) checkARNs() error {
 	return nil
 }
 
-// creates reports whether the action makes the entity that it is about.
+// creates reports whether the action creates its target entity.
 func (c *call) creates() bool {
 	return c.Action == "Create"+c.on.Kind.Title() || c.Action == "Upload"+c.on.Kind.Title()
 }
 
-// resolve sets the entity of a call and the ARN that policies see. The ARN has the stored path and spelling of the
-// entity, whatever the request has. The error indicates that there is no such entity.
+// resolve looks up the call's target entity and sets the ARN to authorize against. The ARN uses the entity's stored
+// path and case, not the request's. An error means that the entity does not exist.
 func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	k := on.kind()
 	name := c.Input().Get(k.Title() + "Name")
@@ -142,14 +143,14 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	c.ask.ResourceAccount, _ = iam.SplitARN(arn)
 	if c.ask.ResourceAccount == "aws" &&
 		(on == "source" || strings.HasPrefix(c.Action, "Get") || strings.HasPrefix(c.Action, "List")) {
-		c.ask.ResourceAccount = "" // every account may read AWS's policies
+		c.ask.ResourceAccount = "" // every account may read AWS managed policies
 	}
 	if c.creates() {
 		return nil
 	}
 	e, err := c.iam.Entity(ctx, c.on)
 	c.note(err)
-	if err != nil || kindOfARN(e.ARN) == 0 && k == iam.KindUser && !mayBeRoot { // the root is no user in IAM
+	if err != nil || kindOfARN(e.ARN) == 0 && k == iam.KindUser && !mayBeRoot { // the root user is not an IAM user
 		return k.NotFound(c.on.Name)
 	}
 	c.entity, c.on, c.ask.Resource = e, e.Holder(), e.ARN

@@ -15,7 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// This file has the dialect of Eucalyptus's clients. docs/reference/eucalyptus.md describes that dialect.
+// This file implements the IAM dialect that Eucalyptus clients use. docs/reference/eucalyptus.md describes that
+// dialect.
 
 // eucalyptusActions returns the actions that AWS's model does not have.
 func (s *server) eucalyptusActions() map[string]action {
@@ -45,7 +46,7 @@ func (c *call) translatePolicy(document string) (string, error) {
 	return translated, nil
 }
 
-// translate replaces the spellings of euca2ools by IAM's, and drops the options that ask the server for nothing.
+// translate renames euca2ools parameters to their IAM names, and drops options that have no effect on the server.
 func (c *call) translate(name, value string) (string, string) {
 	switch {
 	case value == "false" && (name == "IsRecursive" || name == "ShowExtra"),
@@ -57,7 +58,8 @@ func (c *call) translate(name, value string) (string, string) {
 	return name, value
 }
 
-// Decode also reads DelegateAccount, which every action takes.
+// Decode translates Eucalyptus parameters and policy documents, and then decodes the request. Every action also accepts
+// DelegateAccount.
 func (c *call) Decode(read func(*query.Decoder, *query.Node)) error {
 	var untranslated error
 	err := c.Translate(func(name, value string) (string, string) {
@@ -183,7 +185,7 @@ func (*createCertificateRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 
 // createSigningCertificate gives a user a new certificate, and returns the private key, which is not stored.
 func (s *server) createSigningCertificate(ctx context.Context, c *call, _ *createCertificateRequest) (*encoder, error) {
-	// Policies that were written for AWS deny only this action.
+	// Also require UploadSigningCertificate, since that is the action that policies written for AWS deny.
 	if err := c.may(ctx, "UploadSigningCertificate", c.ask.Resource); err != nil {
 		return nil, err
 	}

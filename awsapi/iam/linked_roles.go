@@ -20,8 +20,8 @@ func (s *server) deleteServiceLinkedRole(
 	return &model.DeleteServiceLinkedRoleResponse{DeletionTaskId: &task}, err
 }
 
-// getServiceLinkedRoleDeletionStatus is called only for a task that exists, and a task has finished before it gets an
-// ID.
+// getServiceLinkedRoleDeletionStatus always reports success. Deletion is synchronous, and authorization has already
+// checked that the task exists.
 func (s *server) getServiceLinkedRoleDeletionStatus(
 	context.Context, *call, *model.GetServiceLinkedRoleDeletionStatusRequest,
 ) (*model.GetServiceLinkedRoleDeletionStatusResponse, error) {

@@ -34,7 +34,7 @@ func below[T interface{ HasPathPrefix(string) bool }](c *call, all []T) []T {
 	return slices.DeleteFunc(all, func(e T) bool { return !e.HasPathPrefix(c.Input().Get("PathPrefix")) })
 }
 
-// byName is the key of lists of entities. IAM sorts them without regard to case.
+// byName is the sort key for entity listings, which IAM orders case-insensitively.
 func byName[T interface{ Holder() iam.Holder }](e T) string {
 	h := e.Holder()
 	upper := new(big.Int) // tells apart names that differ only in case, and keeps the marker short

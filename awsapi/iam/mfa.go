@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// namesRootForMFA reports whether a root means itself by the user name of an action about MFA. Such actions need a
-// name, and the root has none in IAM. So the id of the account stands for it, unless a user has that name.
+// namesRootForMFA reports whether the root user is referring to itself in an MFA action. These actions require a user
+// name, which the root user lacks, so the account id stands in for it unless an IAM user has that name.
 func (c *call) namesRootForMFA(ctx context.Context, name string) bool {
 	if !c.Who.Root || name != c.Account() || !strings.Contains(c.Action, "MFADevice") {
 		return false
@@ -26,7 +26,7 @@ func (c *call) namesRootForMFA(ctx context.Context, name string) bool {
 
 // guardOwnDevices returns an error if callers who have an MFA device change their own devices without MFA. Otherwise a
 // stolen access key could enable a second device, or remove the first. Policies cannot prevent that: they must leave
-// EnableMFADevice open for the first device, and they do not apply to a root.
+// EnableMFADevice open for the first device, and they do not apply to the root user.
 func (c *call) guardOwnDevices(ctx context.Context) error {
 	u, err := c.iam.User(ctx, c.Account(), c.on.Name)
 	switch {
@@ -82,7 +82,7 @@ func (s *server) listVirtualMFADevices(
 	return out, err
 }
 
-// byDeviceName is the key of lists of devices. A name may be too long for a marker.
+// byDeviceName is the sort key for MFA device listings. It truncates the name to fit in a marker.
 func byDeviceName(d iam.MFADevice) string {
 	return fmt.Sprintf("%.128s %s", strings.ToLower(d.Name), d.ID)
 }

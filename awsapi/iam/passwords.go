@@ -98,7 +98,7 @@ func (s *server) deleteAccountPasswordPolicy(
 	return nil, s.iam.SetPasswordPolicy(ctx, c.Account(), nil)
 }
 
-// setLogin changes the login profile of the user, unless others could read the new password on its way.
+// setLogin changes the user's login profile. It rejects a password sent over a connection that others could read.
 func (c *call) setLogin(ctx context.Context, l iam.Login) error {
 	if err := c.Origin.RefuseIfExposed("A password"); err != nil && !l.Password.IsZero() {
 		return err

@@ -115,7 +115,7 @@ func encodeAttached(arn string) model.AttachedPolicy {
 	return model.AttachedPolicy{PolicyName: new(arn[strings.LastIndexByte(arn, '/')+1:]), PolicyArn: &arn}
 }
 
-// encodeDocument returns a document as clients decode it: by RFC 3986, where a plus sign is no space.
+// encodeDocument URL-encodes a policy document per RFC 3986, as clients expect: a space becomes %20, not +.
 func encodeDocument(document string) *string {
 	return new(strings.ReplaceAll(url.QueryEscape(document), "+", "%20"))
 }
@@ -148,6 +148,6 @@ func encodeBoundary(arn string) *model.AttachedPermissionsBoundary {
 	if arn == "" {
 		return nil
 	}
-	// AWS responds so, although its model differs
+	// AWS returns "Policy", although its API model specifies another value.
 	return &model.AttachedPermissionsBoundary{PermissionsBoundaryType: new("Policy"), PermissionsBoundaryArn: &arn}
 }

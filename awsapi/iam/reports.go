@@ -126,7 +126,8 @@ func (s *server) generateServiceLastAccessedDetails(
 	}, nil
 }
 
-// job returns the entity of a job, and the users and roles that have its permissions.
+// job decodes a last-accessed job ID. It returns the entity that the report covers, the users and roles that hold that
+// entity's permissions, and the job's creation time.
 func (s *server) job(
 	ctx context.Context, c *call, id string,
 ) (of iam.Entity, actors []iam.Entity, created time.Time, err error) {
@@ -157,6 +158,7 @@ func (s *server) job(
 	return of, actors, time.UnixMilli(millis), err
 }
 
+// lastCall returns when an entity last used a service, or nil.
 func (s *server) lastCall(ctx context.Context, c *call, e iam.Entity, service string) *time.Time {
 	for _, u := range c.uses(ctx, e.ID) {
 		if u.Service == service {
@@ -174,7 +176,7 @@ func (s *server) getServiceLastAccessedDetails(
 		return nil, err
 	}
 	allowed := slices.DeleteFunc(slices.Collect(maps.Keys(serviceNames)), func(service string) bool {
-		// an entity that was deleted just now has no users or roles
+		// A concurrently deleted entity is treated as having no grants.
 		grants, absent := s.iam.Grants(ctx, of.Holder(), service)
 		c.note(absent)
 		return grants == nil

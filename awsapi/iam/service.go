@@ -61,10 +61,10 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 type call struct {
 	*queryserver.Request
 	iam    *iam.Service
-	on     iam.Holder  // the entity that the action is about
-	entity iam.Entity  // the same, as it was when the request was authorized
+	on     iam.Holder  // the action's target entity
+	entity iam.Entity  // the target entity as read during authorization
 	ask    iam.Request // the request that was authorized
-	unread error       // see note
+	unread error       // a metadata store read error, which fails the call
 
 	region      string
 	remoteAdmin bool // see awshttp.Config

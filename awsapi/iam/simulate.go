@@ -120,7 +120,7 @@ func encodeSimulated(action, arn string, r iam.Simulated) model.EvaluationResult
 }
 
 func encodeStatement(m policy.Match) model.Statement {
-	source := "IAM Policy" // AWS responds so, although its model differs
+	source := "IAM Policy" // what AWS returns, although its API model specifies other values
 	if m.Type == policy.ResourceBased {
 		source = "Resource Policy"
 	}

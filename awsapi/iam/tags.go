@@ -26,7 +26,7 @@ func encodeTag(t iam.Tag) model.Tag { return model.Tag{Key: &t.Key, Value: &t.Va
 
 // listTags lists the tags of an entity of any kind. The results of these actions have the same members.
 func listTags[In any](_ context.Context, c *call, _ *In) (*model.ListUserTagsResponse, error) {
-	// A key may be too long for a marker, so the marker has its beginning and its hash.
+	// A key may be too long for a marker, so the marker holds its prefix and its hash.
 	key := func(t iam.Tag) string { return fmt.Sprintf("%.48s\x00%.8x", t.Key, sha256.Sum256([]byte(t.Key))) }
 	out := new(model.ListUserTagsResponse)
 	out.Tags, out.IsTruncated, out.Marker = page(c, c.entity.Tags, key, encodeTag)

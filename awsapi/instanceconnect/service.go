@@ -67,7 +67,7 @@ func New(c awshttp.Config, resources Resources, guests *connect.Service) (awshtt
 	return awsjson.New(c, awsjson.API{Model: m, Invalid: string(invalidArgs), Actions: actions})
 }
 
-// exceptionOf converts an error of the packages connect and compute.
+// exceptionOf converts an error from package connect or compute to an Instance Connect exception.
 func exceptionOf(err error) error {
 	e, ok := errors.AsType[*errs.E](err)
 	if !ok {

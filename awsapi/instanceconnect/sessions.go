@@ -109,7 +109,8 @@ func open[In any](ctx context.Context, o opening, _ In) (awsjson.Session, error)
 	}, nil
 }
 
-// authorizeAgain returns a function that decides a request with the credentials, policies and tags of a later time.
+// authorizeAgain returns a function that reauthorizes an open session against the current credentials, policies and
+// tags.
 func (s *service) authorizeAgain(caller *iam.Live, facts iam.RequestKeys, p permission) func(context.Context) error {
 	return func(ctx context.Context) error {
 		now, err := caller.Principal(ctx)

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
-// facts are condition keys, in lower case.
+// facts maps lowercase IAM condition keys to their values.
 type facts = map[string][]string
 
 // takesAlias reports whether an action accepts an alias for its key. Those that manage a key do not.
@@ -36,7 +36,7 @@ func crossesAccounts(action string) bool {
 	return takesAlias(action)
 }
 
-// aliasIn returns the alias that a name or an ARN has, or "".
+// aliasIn returns the alias in a key identifier, or "" if it is not an alias name or alias ARN.
 func aliasIn(name string) string {
 	if name = name[strings.LastIndexByte(name, ':')+1:]; strings.HasPrefix(name, "alias/") {
 		return name
@@ -44,7 +44,7 @@ func aliasIn(name string) string {
 	return ""
 }
 
-// call is a request with its key, and the use that the caller was allowed.
+// call is a request with its KMS key and the authorized use of that key.
 type call struct {
 	*awsjson.Request
 	key kms.Key
@@ -73,7 +73,7 @@ func onKey[In, Out any](s *service, perform func(context.Context, call, In) (Out
 	}, perform)
 }
 
-// find returns the key with a name. It does not ask for permission.
+// find looks up a key by ID, ARN or alias. It does not check permissions.
 func (s *service) find(ctx context.Context, r *awsjson.Request, name string) (kms.Key, error) {
 	if aliasIn(name) != "" && !takesAlias(r.Action) {
 		return kms.Key{}, errs.New(errs.Invalid, "InvalidArnException",
@@ -108,7 +108,8 @@ func require(r *awsjson.Request, k kms.Key, name string, u kms.Use) error {
 	return nil
 }
 
-// hidden returns the error for a key of another account that does not exist or that the caller may not use.
+// hidden returns the error for another account's key. It does not reveal whether the key is missing or access is
+// denied.
 func hidden(r *awsjson.Request, cause error) error {
 	e := errs.New(errs.Denied, awsjson.AccessDenied,
 		"User: %s is not authorized to perform: %s on this resource because the resource does "+

@@ -18,13 +18,13 @@ func encryptionUse(action, algorithm string, context map[string]string) kms.Use 
 	return kms.Use{Action: action, Algorithm: cmp.Or(algorithm, kms.Symmetric), Context: context}
 }
 
-// materialOf returns the id of the material that has made a ciphertext of a key. Only symmetric keys have such ids.
+// materialOf returns the id of the key material that produced a ciphertext, or nil if the key is not symmetric.
 func materialOf(k kms.Key, blob []byte) *string {
 	return opt.NonZero(k.MaterialID(kms.VersionOf(blob)))
 }
 
-// decryptionKey returns the key for a ciphertext, and requires its use. The ciphertext of a symmetric key names its
-// key. For any other ciphertext the request must name the key.
+// decryptionKey returns the key for a ciphertext, and requires permission to use it. The ciphertext of a symmetric key
+// names its key. For any other ciphertext the request must name the key.
 func (s *service) decryptionKey(
 	ctx context.Context, r *awsjson.Request, name string, blob []byte, u kms.Use,
 ) (named call, err error) {

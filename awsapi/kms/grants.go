@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
-// maxConstraint is the length of a key or a value in the constraints of a grant.
+// maxConstraint is the maximum length of a key or value in a grant constraint.
 const maxConstraint = 384
 
 // grantUse returns the permission needed to create a grant.
@@ -80,7 +80,7 @@ func (s *service) createGrant(
 	return &model.CreateGrantResponse{GrantId: &id, GrantToken: &token}, err
 }
 
-// grantPage returns a page of the wanted grants of keys.
+// grantPage returns a page of the given keys' grants, filtered by wanted.
 func grantPage(
 	marker string, limit *int, wanted func(kms.Grant) bool, of ...kms.Key,
 ) (*model.ListGrantsResponse, error) {
@@ -183,8 +183,8 @@ func (s *service) retireGrant(ctx context.Context, c call, in *model.RetireGrant
 	return awsjson.None{}, s.keys.DeleteGrant(ctx, c.key, in.GrantId)
 }
 
-// requireRetiring requires the permission to retire a grant. The grant decides that, not the key policy. An
-// account that the grant names can delegate the permission by its policies.
+// requireRetiring requires the permission to retire a grant. That permission comes from the grant itself, not from the
+// key policy. An account that the grant names can delegate the permission by its policies.
 func requireRetiring(r *awsjson.Request, k kms.Key, g kms.Grant) error {
 	may := []kms.Grantee{g.Retiring, kms.AccountGrantee(g.Issuer)}
 	if slices.Contains(g.Operations, "RetireGrant") {

@@ -22,7 +22,7 @@ func (s *service) findPair(
 func (s *service) generateDataKeyPair(
 	ctx context.Context, c call, in *model.GenerateDataKeyPairRequest,
 ) (*model.GenerateDataKeyPairResponse, error) {
-	// A pair can take seconds. So a call that would fail generates none.
+	// Generating a key pair can take seconds, so check for errors first.
 	err := cmp.Or(s.keys.CheckUse(c.key, c.use), kms.CheckPairSpec(in.KeyPairSpec))
 	if err = orDryRun(err, in.DryRun); err != nil {
 		return nil, err

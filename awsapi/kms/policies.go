@@ -63,8 +63,8 @@ func bypassFacts(bypass bool) facts {
 	return facts{"kms:bypasspolicylockoutsafetycheck": {strconv.FormatBool(bypass)}}
 }
 
-// newPolicy validates a key policy. Unless bypass is set, the policy must allow the caller a later request that
-// replaces it.
+// newPolicy validates a key policy. Unless bypass is set, the policy must still let the caller replace it: later is
+// that PutKeyPolicy request.
 func (s *service) newPolicy(
 	ctx context.Context, r *awsjson.Request, text string, later iam.Request, bypass bool,
 ) (kms.Policy, error) {

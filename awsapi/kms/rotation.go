@@ -77,7 +77,7 @@ func (s *service) listKeyRotations(
 		if done.Version == k.Versions {
 			e.KeyMaterialState = new("CURRENT")
 		}
-		if done.Version > 1 { // the first material comes from no rotation
+		if done.Version > 1 { // version 1 is the original key material
 			e.RotationDate, e.RotationType = awsjson.Seconds(done.Time), new("ON_DEMAND")
 			if done.Automatic {
 				e.RotationType = new("AUTOMATIC")

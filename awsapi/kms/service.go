@@ -1,5 +1,5 @@
-// Package kms has the actions of AWS KMS. It converts their input and output, and asks for permission before it calls
-// core/identity/kms. To an account that may not use a key of another account, the key does not seem to exist.
+// Package kms implements the AWS KMS actions. It authorizes requests, converts API types and calls core/identity/kms.
+// It does not reveal whether another account's key exists to a caller who may not use it.
 package kms
 
 import (
@@ -79,7 +79,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	return awsjson.New(env.Config, awsjson.API{Model: model.Service(), Tagging: tagging, Actions: actions})
 }
 
-// orDryRun returns the error of an action that has changed nothing so far: err, or the result of a dry run.
+// orDryRun returns err, or DryRunOperationException if err is nil and dryRun is set. Call it before making any change.
 func orDryRun(err error, dryRun *bool) error {
 	if err == nil && opt.Value(dryRun) {
 		return errs.New(errs.Precondition, "DryRunOperationException",

@@ -88,7 +88,8 @@ func format(direction string, p logstore.Position) *string {
 
 const maxLimit = 10_000
 
-// checkLimit replaces a constraint of the model, because AWS's message has the value.
+// checkLimit validates the limit parameter. It replaces the model's generic check, because AWS's error message includes
+// the value.
 func checkLimit(in any) error {
 	var limit int
 	switch in := in.(type) {
@@ -104,7 +105,7 @@ func checkLimit(in any) error {
 	return nil
 }
 
-// newQuery returns the query for the events from start to before end. A token has its own direction.
+// newQuery returns the query for the events in [start, end). A page token's direction overrides fromHead.
 func newQuery(start, end int64, fromHead bool, token string, limit *int) (logstore.Query, error) {
 	q := logstore.Query{Backward: !fromHead, Limit: opt.Or(limit, maxLimit)}
 	q.From.Time, q.To.Time = min(start, logstore.EndOfTime), min(end, logstore.EndOfTime)
@@ -124,8 +125,8 @@ func newQuery(start, end int64, fromHead bool, token string, limit *int) (logsto
 	return q, nil
 }
 
-// getLogEvents returns a page of events. At the end of the stream it echoes the request's token. That token later finds
-// the events after it.
+// getLogEvents returns a page of events. At the end of the stream it echoes the request's token. Clients can poll with
+// that token for new events.
 func getLogEvents(ctx context.Context, c call, in *model.GetLogEventsRequest) (*model.GetLogEventsResponse, error) {
 	end := cmp.Or(opt.Value(in.EndTime), logstore.EndOfTime)
 	q, err := newQuery(opt.Value(in.StartTime), end, opt.Value(in.StartFromHead), in.NextToken, in.Limit)

@@ -68,7 +68,8 @@ func testMetricFilter(
 	return out, nil
 }
 
-// describeSubscriptionFilters serves the tools that list all that a group has. No action creates such a filter.
+// describeSubscriptionFilters always returns an empty list, because subscription filters are not supported. It exists
+// for tools that enumerate a log group's settings.
 func describeSubscriptionFilters(
 	context.Context, call, *model.DescribeSubscriptionFiltersRequest,
 ) (*model.DescribeSubscriptionFiltersResponse, error) {

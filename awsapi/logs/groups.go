@@ -90,7 +90,7 @@ func (c *call) groups(prefix string) func(string) iter.Seq2[table.Row[loggroup.G
 	}
 }
 
-// admits reports whether a value passes a filter of a request, which may be empty.
+// admits reports whether filter is empty or equal to value.
 func admits(filter, value string) bool { return filter == "" || filter == value }
 
 func describeLogGroups(
@@ -111,7 +111,7 @@ func describeLogGroups(
 			LogGroupName: &g.Name, LogGroupArn: &name, Arn: new(name + ":*"), CreationTime: &g.Created,
 			LogGroupClass: &g.Class, MetricFilterCount: &g.Filters,
 		}
-		if part == "" { // as in AWS, a search returns less
+		if part == "" { // as in AWS, a search by name pattern omits these fields
 			stored, err := c.Events.Stored(ctx, g.GroupID)
 			if err != nil {
 				return nil, err

@@ -112,7 +112,8 @@ func on[In, Out any](
 	return awsjson.InTransaction(s.Tables, awsjson.Do(find, perform))
 }
 
-// nameOf returns the name in the ARN of one of the caller's groups, and any other text as it is.
+// nameOf returns the log group name if identifier is an ARN in the caller's account. Otherwise it returns identifier
+// unchanged.
 func (c *call) nameOf(identifier string) string {
 	if name, ok := strings.CutPrefix(identifier, c.ARN(c.tx.Account, "")); ok {
 		return cmp.Or(strings.TrimSuffix(name, ":*"), identifier)

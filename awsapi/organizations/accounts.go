@@ -1,6 +1,7 @@
 // Package organizations implements the AWS Organizations actions that create, list and close accounts. A server has one
-// organization: the account of its root manages the accounts that were created here. Member accounts learn nothing
-// about each other, and the accounts that the operator creates for tenants are not members.
+// organization: the server root user's account is the management account, and accounts created through this API are its
+// members. Member accounts learn nothing about each other, and the accounts that the operator creates for tenants are
+// not members.
 package organizations
 
 import (
@@ -28,7 +29,7 @@ var (
 
 type service struct {
 	iam        *iam.Service
-	management string // account
+	management string // ID of the management account
 	id         string // ID of the organization
 }
 
@@ -49,7 +50,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	return awsjson.New(env.Config, awsjson.API{Model: model.Service(), Invalid: invalidInput, Actions: actions})
 }
 
-// require refuses a caller outside of the management account, and requires the action on a resource.
+// require refuses a caller outside of the management account, and requires permission for the action on a resource.
 func (s *service) require(r *awsjson.Request, resource string) error {
 	if r.Who.AccountID != s.management {
 		return errs.New(errs.Denied, awsjson.AccessDenied, "You don't have permissions to access this resource.")
@@ -170,7 +171,7 @@ func (s *service) status(ctx context.Context, id string) (*model.CreateAccountRe
 	}}, nil
 }
 
-// account returns an account, and requires the action on it.
+// account returns an account, and requires permission for the action on it.
 func (s *service) account(ctx context.Context, r *awsjson.Request, id string) (iam.Account, error) {
 	if err := s.require(r, s.accountARN(id)); err != nil {
 		return iam.Account{}, err

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// kinds holds the kinds of ids by the type of their resources.
+// kinds maps Recycle Bin resource types to EC2 id kinds.
 var kinds = map[string]ids.Kind{"EBS_SNAPSHOT": ids.Snapshot, "EC2_IMAGE": ids.Image, "EBS_VOLUME": ids.Volume}
 
 func typeOf(rule *records.Rule) string {
@@ -42,7 +42,7 @@ func encodeResourceTags(list []records.Tag) []model.ResourceTag {
 	return encoded
 }
 
-// selectResources replaces the lists of tags that say which resources a rule is for. A list that is nil stays.
+// selectResources sets the tags by which a rule includes and excludes resources. A nil list is left unchanged.
 func selectResources(rule *records.Rule, include, exclude []model.ResourceTag) {
 	if include != nil {
 		rule.Include = decodeResourceTags(include)
@@ -52,7 +52,8 @@ func selectResources(rule *records.Rule, include, exclude []model.ResourceTag) {
 	}
 }
 
-// encodeRule returns the response of GetRule, which has all fields of the responses of the actions that change a rule.
+// encodeRule returns a GetRule response. Actions that change a rule reuse it, since their responses have a subset of
+// its fields.
 func (s *service) encodeRule(r *awsjson.Request, rule *records.Rule) *model.GetRuleResponse {
 	now := s.recycleBin.Time()
 	out := &model.GetRuleResponse{

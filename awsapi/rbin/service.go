@@ -55,7 +55,7 @@ func (s *service) arn(r *awsjson.Request, id string) string {
 	return arn.Format("rbin", s.region, r.Who.AccountID, "rule/"+id)
 }
 
-// idIn returns the ID of the caller's rule with an ARN. For any other ARN it returns an ID that no rule has.
+// idIn extracts the rule ID from an ARN in the caller's account. For any other ARN the result matches no rule.
 func (s *service) idIn(r *awsjson.Request, arn string) string {
 	return strings.TrimPrefix(arn, s.arn(r, ""))
 }
@@ -66,7 +66,8 @@ type call struct {
 	rule *records.Rule
 }
 
-// find requires the action on the rule with an ID, with the given tags.
+// find loads a retention rule and requires permission for the action on it. The given tags become request condition
+// keys.
 func (s *service) find(ctx context.Context, r *awsjson.Request, id string, given []tags.Tag) (call, error) {
 	keys := tags.OfRequest(given)
 	rule, err := s.recycleBin.Rule(ctx, r.Who.AccountID, id)

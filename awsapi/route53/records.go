@@ -90,12 +90,12 @@ func listResourceRecordSets(
 	return out, nil
 }
 
-// change is all that the ID of a change says. Changes are not stored: a client learns the ID after the commit, so the
-// change is in effect wherever all earlier commits are.
+// change holds the data encoded in a change ID. Changes are not stored: a client learns the ID only after the commit,
+// so the change is in effect on every server that has caught up with the commits so far.
 type change struct {
 	account string
 	private bool
-	micros  int64 // since 1970
+	micros  int64 // Unix time in microseconds
 }
 
 func (c change) id() string {
@@ -117,7 +117,7 @@ func (c zoneCall) change(comment *string) *model.ChangeInfo {
 func findChange(_ context.Context, r *awsjson.Request, in *model.GetChangeRequest) (change, error) {
 	id, c := bare(in.Id), change{account: r.Who.AccountID}
 	require(r, "change/"+id, nil, in)
-	_, _ = fmt.Sscanf(id, "C%14X", &c.micros) // the comparison finds any fault
+	_, _ = fmt.Sscanf(id, "C%14X", &c.micros) // a malformed ID fails the comparison below
 	for _, c.private = range []bool{false, true} {
 		if c.id() == id {
 			return c, nil

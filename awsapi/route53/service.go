@@ -82,7 +82,7 @@ func location(path string) *string { return new("https://route53.amazonaws.com/2
 // bare returns an ID without a prefix such as /hostedzone/.
 func bare(id string) string { return id[strings.LastIndexByte(id, '/')+1:] }
 
-// require requires the request's action on a resource, which has some tags.
+// require requires permission for the request's action on a resource. have holds the resource's current tags.
 func require(r *awsjson.Request, resource string, have map[string]string, in any) {
 	keys := conditions(in)
 	tags.AddResource(keys, tags.FromMap(have))
@@ -124,7 +124,7 @@ func conditions(in any) tags.Conditions {
 	return keys
 }
 
-// listing is a request about all resources of a table.
+// listing holds all of an account's resources of one type, with the request's transaction and page size.
 type listing[T any] struct {
 	tx    table.Tx
 	all   []*T

@@ -17,7 +17,7 @@ import (
 
 func sortable(t time.Time) string { return t.UTC().Format("20060102150405.000") }
 
-// descending returns a position with the opposite order.
+// descending transforms a sort key so that it sorts in reverse order.
 func descending(position string) string {
 	return string(opt.Map([]byte(position+"\x00"), func(b byte) byte { return ^b }))
 }
@@ -52,14 +52,14 @@ func (s *service) listSecrets(
 	return &model.ListSecretsResponse{SecretList: opt.Map(page, s.describe), NextToken: next}, err
 }
 
-// filter selects the secrets that match a wanted value, if it has any, and no unwanted value. A value is a list of
-// prefixes, all of which must be found.
+// filter is a ListSecrets filter. A secret passes if it matches some wanted value (or there are none) and no unwanted
+// value. Each value is a list of prefixes, all of which must match.
 type filter struct {
 	key              string
 	wanted, unwanted [][]string
 }
 
-// maxPrefixes limits the work for each secret.
+// maxPrefixes limits the search terms in a request, which bounds the matching cost per secret.
 const maxPrefixes = 100
 
 func decodeFilters(given []model.Filter) (all []filter, _ error) {

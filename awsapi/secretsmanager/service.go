@@ -74,7 +74,8 @@ type call struct {
 	tx  table.Tx // for the account of the secret
 }
 
-// find requires the request's action, and further actions, on the secret that id refers to.
+// find loads the secret that id refers to, and requires permission on it for the request's action and any further
+// actions.
 func (s *service) find(ctx context.Context, r *awsjson.Request, id string, in any, further ...string) (call, error) {
 	found, err := s.secrets.Find(r.Tx, id)
 	if err != nil {
@@ -155,7 +156,7 @@ func on[In, Out any](
 	}, perform)
 }
 
-// checkToken rejects a request for a new version that lacks the ID of that version.
+// checkToken rejects a request that adds a version without a ClientRequestToken, which becomes the version ID.
 func checkToken(in any) error {
 	var needed bool
 	switch in := in.(type) {

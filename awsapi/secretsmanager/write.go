@@ -97,7 +97,8 @@ func updateSecretVersionStage(
 	return &model.UpdateSecretVersionStageResponse{ARN: &c.arn, Name: &c.Name}, c.Save(c.tx)
 }
 
-// windowOf returns the days of the recovery window. A forced deletion has 0, so that a policy's minimum holds for it.
+// windowOf returns the recovery window in days. It is 0 for a forced deletion, so that an IAM condition on the minimum
+// window denies that too.
 func windowOf(in *model.DeleteSecretRequest) int64 {
 	if opt.Value(in.ForceDeleteWithoutRecovery) {
 		return 0

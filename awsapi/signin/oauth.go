@@ -30,7 +30,8 @@ type authorizeRequest struct {
 	CodeChallengeMethod string `json:"-" in:"query=code_challenge_method" check:"required,enum=SHA-256|S256"`
 }
 
-// askForConsent sends a browser to the console, whose origin has the session.
+// askForConsent redirects the browser to the console's consent page, because the user's session belongs to the
+// console's origin.
 func (s *service) askForConsent(_ context.Context, r *awsjson.Request, in *authorizeRequest) (*awsjson.Reply, error) {
 	a := iam.Authorization{ClientID: in.ClientID, RedirectURI: in.RedirectURI, Challenge: in.CodeChallenge}
 	if err := cmp.Or(a.Check(), checkNotEndpoint(r, a)); err != nil {
@@ -45,8 +46,9 @@ func (s *service) askForConsent(_ context.Context, r *awsjson.Request, in *autho
 	return reply, err
 }
 
-// checkNotEndpoint rejects a redirect URI with the port of the endpoint. On the server's machine or through a tunnel,
-// the code would go to the object "callback" of the bucket "oauth", which any tenant can create.
+// checkNotEndpoint rejects a redirect URI that uses the API endpoint's port. On the server's machine or through a
+// tunnel, the authorization code would then be sent to S3, as a request for the object "callback" of the bucket
+// "oauth", which any tenant can create.
 func checkNotEndpoint(r *awsjson.Request, a iam.Authorization) error {
 	if a.ClientID == iam.CrossDeviceClient { // names the endpoint, but the console shows the code and redirects nowhere
 		return nil
@@ -82,7 +84,7 @@ type tokenRequest struct {
 	Code         string `check:"max=512"`
 	RedirectURI  string `check:"max=2048"`
 	CodeVerifier string `check:"min=43,max=128"`
-	RefreshToken string `check:"max=65536"` // has the session's policies and tags
+	RefreshToken string `check:"max=65536"` // large, because it embeds the session's policies and tags
 }
 
 func (s *service) createToken(ctx context.Context, r *awsjson.Request, in *tokenRequest) (*awsjson.Reply, error) {
@@ -113,9 +115,9 @@ func (s *service) createToken(ctx context.Context, r *awsjson.Request, in *token
 	return private(out), nil
 }
 
-// idToken tells the client who has signed in. It is not signed, since it proves nothing to anybody else.
+// idToken returns a JWT that tells the client who signed in. It is unsigned, since no other party relies on it.
 func idToken(c *iam.Credential, client string) string {
-	claims, _ := json.Marshal(map[string]any{ // strings and numbers
+	claims, _ := json.Marshal(map[string]any{ // cannot fail
 		"sub": c.Principal.ARN, "aud": client, "iat": time.Now().Unix(), "exp": c.Expires.Unix(),
 	})
 	encode := base64.RawURLEncoding.EncodeToString

@@ -9,7 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// origin matches the origin of a console. The provider decides which origins it sends codes to.
+// origin matches the origin of a console. This checks only syntax: the OIDC provider restricts where it sends
+// authorization codes.
 var origin = regexp.MustCompile(`^https?://[\w.:\[\]-]+$`)
 
 type startRequest struct {

@@ -1,6 +1,6 @@
-// Package signin serves the endpoints by which people get session keys: those of the console below /_aureole/signin,
-// and those of AWS Sign-In that "aws login" uses. docs/reference/sign-in.md describes them, and iam.SignIns has the
-// rules. No endpoint sets or reads a cookie.
+// Package signin serves the endpoints that issue temporary credentials to people: the console's under /_aureole/signin,
+// and the AWS Sign-In endpoints that "aws login" uses. docs/reference/sign-in.md describes them, and iam.SignIns has
+// the logic. No endpoint sets or reads a cookie.
 package signin
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// Prefix begins the paths of the console's endpoints.
+// Prefix is the path prefix of the console's sign-in endpoints.
 const Prefix = "/_aureole/signin"
 
 // Pages of the console.
@@ -77,8 +77,8 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	return awsjson.New(env.Config, api)
 }
 
-// Link returns the address at which a console uses the token of a link. The token is in the fragment, which browsers
-// send to no server.
+// Link returns the console URL that redeems a sign-in token. The token is in the fragment, which browsers do not send
+// to servers.
 func Link(console string, token iam.Secret) string { return console + linkPage + "#" + token.Reveal() }
 
 type keys struct {
@@ -125,8 +125,8 @@ func (s *service) byAccessKey(ctx context.Context, r *awsjson.Request, in *keyRe
 }
 
 type passwordRequest struct {
-	// A page of another site can send this type only with the server's consent (CORS). So such a page cannot use up the
-	// attempts of its visitor's address.
+	// A cross-site page cannot send this content type without a CORS preflight, so it cannot use up the sign-in
+	// attempts allowed for its visitor's IP address.
 	ContentType string `json:"-" in:"header=Content-Type" check:"required,enum=application/json"`
 	Account     string `check:"required,max=63"`
 	UserName    string `check:"required,max=64"`
@@ -145,7 +145,7 @@ func (s *service) byPassword(ctx context.Context, r *awsjson.Request, in *passwo
 		NewPassword: iam.NewSecret(in.NewPassword), Code: iam.NewSecret(in.TokenCode), Source: r.Source(), Facts: r,
 	})
 	r.Who = who
-	if who.UserName == "" { // as in AWS, because people type their password into the wrong field
+	if who.UserName == "" { // as in AWS, do not log an unknown user name: it may be a password
 		r.Who.UserName, in.UserName = "HIDDEN_DUE_TO_SECURITY_REASONS", ""
 	}
 	return signedIn(r, c, err)
@@ -184,7 +184,8 @@ func (s *service) signOut(ctx context.Context, r *awsjson.Request, _ *awsjson.No
 	return awsjson.None{}, s.iam.SignIns.SignOut(ctx, r.Who)
 }
 
-// byOwnRules is the first function of all actions. Signing in comes before policies: each action checks its own proof.
+// byOwnRules is the authorization step of every sign-in action. It requires no IAM permission, because each action
+// verifies its own credentials.
 func byOwnRules[In any](_ context.Context, r *awsjson.Request, _ In) (*awsjson.Request, error) {
 	r.RequireNothing()
 	return r, nil

@@ -141,7 +141,8 @@ func translate(err error) error {
 var sharedActions = []string{"AddPermission", "DeleteTopic", "GetTopicAttributes", "ListSubscriptionsByTopic",
 	"ListTagsForResource", "Publish", "Receive", "RemovePermission", "SetTopicAttributes", "Subscribe"}
 
-// load loads the topic in an ARN, which is the value of a parameter, and returns the ID of the subscription in it.
+// load loads the topic for a topic or subscription ARN, and returns the subscription ID, if any. parameter names the
+// request parameter that held the ARN.
 func (c *call) load(parameter, text string) (id string, err error) {
 	ref, id, ok := c.topics.ParseARN(text)
 	switch parts := strings.Count(text, ":") + 1; {
@@ -160,13 +161,15 @@ func (c *call) load(parameter, text string) (id string, err error) {
 	return id, err
 }
 
-// require requires an action on the topic. With asOwner, the caller's own policies can allow it in any account.
+// require requires permission for an action on the topic. With asOwner, the topic is treated as the caller's own, so
+// that identity policies suffice across accounts.
 func (c *call) require(action string, given tags.Conditions, asOwner bool) error {
 	t := opt.Value(c.t)
 	need, err := t.Policy.Permission("sns:"+action, c.topics.ARN(c.ref), t.Tags, given)
 	own := c.ref.Account == c.Account()
 	if !own && !slices.Contains(sharedActions, action) ||
-		own && c.Who.Root && strings.HasSuffix(action, "etTopicAttributes") { // the root can always repair a policy
+		// Get or Set: the root user can always repair a policy.
+		own && c.Who.Root && strings.HasSuffix(action, "etTopicAttributes") {
 		need.Policy = nil
 	}
 	if asOwner {
@@ -176,7 +179,7 @@ func (c *call) require(action string, given tags.Conditions, asOwner bool) error
 	return err
 }
 
-// find requires the request's action on the topic with an ARN, which must exist.
+// find loads the topic with the given ARN, which must exist, and requires permission for the request's action on it.
 func (c *call) find(parameter, text string, given tags.Conditions) (*call, error) {
 	_, err := c.load(parameter, text)
 	if err == nil {

@@ -41,7 +41,8 @@ func subscribe(_ context.Context, c *call, in *model.SubscribeInput) (_ *model.S
 	return &model.SubscribeResponse{SubscriptionArn: new(c.topics.SubscriptionARN(c.sub))}, nil
 }
 
-// byLink reports whether the request has no signature. Its token or the ID of its subscription is then the proof.
+// byLink reports whether the request is unsigned, as from a confirmation or unsubscribe link. Its token or subscription
+// ID then serves as the credential.
 func (c *call) byLink() bool { return c.Account() == "" }
 
 func findConfirmed(_ context.Context, c *call, in *model.ConfirmSubscriptionInput) (*call, error) {

@@ -47,7 +47,7 @@ func digestOf(attributes map[string]queue.Attribute) *string {
 	return digest(b)
 }
 
-// decodeMessage returns a message, also together with the error for a message that the queue does not take.
+// decodeMessage converts and validates a message. It returns the message even if validation fails.
 func (c call) decodeMessage(e model.SendMessageBatchRequestEntry) (m *queue.Outgoing, err error) {
 	m = &queue.Outgoing{Group: e.MessageGroupId, Deduplication: e.MessageDeduplicationId, Delay: e.DelaySeconds}
 	m.Body, m.Attributes = opt.Value(e.MessageBody), map[string]queue.Attribute{}

@@ -28,7 +28,8 @@ func parseHandle(text string) (h taskHandle, ok bool) {
 	return h, ok
 }
 
-// findSource is find for the dead-letter queue of a task, which must be the caller's.
+// findSource loads a message move task's source dead-letter queue, which must belong to the caller, and requires
+// permission on it.
 func (s *service) findSource(ctx context.Context, r *awsjson.Request, source string, further ...string) (call, error) {
 	ref, _ := s.queues.ParseARN(source)
 	if ref.Account != r.Who.AccountID {

@@ -90,7 +90,8 @@ func (s *service) findAll(_ context.Context, r *awsjson.Request, _ *model.ListQu
 	return call{Request: r, service: s}, nil
 }
 
-// list returns the URLs of the queues with a prefix and, unless that is empty, with a dead-letter queue.
+// list returns a page of URLs of the queues whose names begin with prefix. If deadLetters is set, it lists only queues
+// that use that dead-letter queue.
 func (c call) list(prefix, deadLetters string, token *string, limit *int) (urls []string, next *string, _ error) {
 	size := opt.Or(limit, 1000)
 	if size < 1 || size > 1000 {

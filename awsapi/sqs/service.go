@@ -103,7 +103,8 @@ func compatible() *awsjson.Compatible {
 	return c
 }
 
-// flatName implements awsjson.Flattening. The API model has lost these names with the Query protocol.
+// flatName implements awsjson.Flattening. It supplies the Query protocol's element names, which AWS's API model no
+// longer includes.
 func flatName(member reflect.StructField) (item, key string) {
 	switch member.Name {
 	case "Entries", "Successful", "Failed", "Results":
@@ -128,12 +129,13 @@ type call struct {
 var sharedActions = []string{"SendMessage", "ReceiveMessage", "DeleteMessage", "ChangeMessageVisibility",
 	"GetQueueAttributes", "GetQueueUrl", "ListDeadLetterSourceQueues", "PurgeQueue"}
 
-// find requires the request's action, and further ones, on a queue.
+// find loads a queue, which need not exist, and requires permission on it for the request's action and any further
+// actions.
 func (s *service) find(
 	ctx context.Context, r *awsjson.Request, ref queue.Ref, given tags.Conditions, further ...string,
 ) (c call, err error) {
 	if iam.CheckAccountID(ref.Account) != nil {
-		ref = queue.Ref{Account: r.Who.AccountID} // no queue has that name
+		ref = queue.Ref{Account: r.Who.AccountID} // the empty name matches no queue
 	}
 	c = call{Request: r, service: s, ref: ref}
 	r.Tx.Account = ref.Account
@@ -148,7 +150,8 @@ func (s *service) find(
 	need, err := s.queues.Permission(strings.TrimSuffix(r.Action, "Batch"), ref, c.q, given)
 	own := ref.Account == r.Who.AccountID
 	if !own && !slices.Contains(sharedActions, need.Action[len("sqs:"):]) ||
-		own && r.Who.Root && strings.HasSuffix(r.Action, "etQueueAttributes") { // the root can always repair a policy
+		// Get or Set: the root user can always repair a policy.
+		own && r.Who.Root && strings.HasSuffix(r.Action, "etQueueAttributes") {
 		need.Policy = nil
 	}
 	r.Require(need)
@@ -193,7 +196,7 @@ func onQueue[In, Out any](s *service, perform func(context.Context, call, In) (O
 
 type none = awsjson.None
 
-// nonEmpty returns nil for an empty map, which SQS omits of its responses.
+// nonEmpty returns nil for an empty map, which SQS omits from its responses.
 func nonEmpty[V any](m map[string]V) map[string]V {
 	if len(m) == 0 {
 		return nil

@@ -11,13 +11,13 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/parameter"
 )
 
-// tagKey begins the key of a filter by a tag.
+// tagKey is the key prefix of a tag filter.
 const tagKey = "tag:"
 
-// filters are checked, and have their default options.
+// filters is a list of validated parameter filters, with default options filled in.
 type filters []model.ParameterStringFilter
 
-// fromOlderFilter converts an item of the field Filters, where a name is a prefix.
+// fromOlderFilter converts an item of the deprecated Filters field, in which Name matches by prefix.
 func fromOlderFilter(f model.ParametersFilter) model.ParameterStringFilter {
 	out := model.ParameterStringFilter{Key: f.Key, Values: f.Values}
 	if f.Key == "Name" {
@@ -26,7 +26,7 @@ func fromOlderFilter(f model.ParametersFilter) model.ParameterStringFilter {
 	return out
 }
 
-// decodeFilters refuses filters whose keys are not among the valid ones.
+// decodeFilters validates filters and fills in their default options. valid lists the allowed keys.
 func decodeFilters(given []model.ParameterStringFilter, valid ...string) (all filters, _ error) {
 	for _, f := range given {
 		key, options := f.Key, []string{"Equals", "BeginsWith"}
@@ -62,7 +62,7 @@ func decodeFilters(given []model.ParameterStringFilter, valid ...string) (all fi
 	return all, nil
 }
 
-// prefix returns the common path prefix of all matching parameters, so that the lookup of one name reads little.
+// prefix returns the common path prefix of all matching parameters, to narrow the table scan.
 func (all filters) prefix() string {
 	for _, f := range all {
 		if len(f.Values) == 1 && (f.Key == "Name" && f.Option != "Contains" || f.Key == "Path") {
@@ -72,7 +72,7 @@ func (all filters) prefix() string {
 	return ""
 }
 
-// label returns the first label of the filters that a parameter has, or "".
+// label returns the first label in a Label filter that p has, or "".
 func (all filters) label(p *parameter.Parameter) string {
 	for _, f := range all {
 		if i := slices.IndexFunc(f.Values, func(label string) bool { return p.Labels[label] != 0 }); i >= 0 &&
@@ -124,7 +124,8 @@ func field(p *parameter.Parameter, key string) (value string, exists bool) {
 	return value, exists
 }
 
-// isBelow reports whether a name with a first slash is in a hierarchy.
+// isBelow reports whether name, which must begin with a slash, lies under path. Unless recursive is set, it must be a
+// direct child.
 func isBelow(name, path string, recursive bool) bool {
 	rest, ok := strings.CutPrefix(name, strings.TrimSuffix(path, "/")+"/")
 	return ok && (recursive || !strings.Contains(rest, "/"))

@@ -64,7 +64,7 @@ type call struct {
 	parameter             *parameter.Parameter // nil if it does not exist
 }
 
-// find requires the request's action on the parameter that a name or an ARN refers to.
+// find loads a parameter by name or ARN, and requires permission for the request's action on it.
 func (s *service) find(r *awsjson.Request, given string, keys tags.Conditions) (c call, err error) {
 	c = call{Request: r, given: given}
 	c.name, c.selector = s.parameters.Split(r.Who.AccountID, given)
@@ -74,7 +74,7 @@ func (s *service) find(r *awsjson.Request, given string, keys tags.Conditions) (
 	return c, err
 }
 
-// findAll is like find for each of some names, in their order and once each.
+// findAll calls find for each distinct name, in sorted order.
 func (s *service) findAll(r *awsjson.Request, names []string) (all []call, _ error) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		c, err := s.find(r, name, nil)
@@ -86,7 +86,7 @@ func (s *service) findAll(r *awsjson.Request, names []string) (all []call, _ err
 	return all, nil
 }
 
-// exists reports whether the request names a parameter that exists, and no single version of it.
+// exists reports whether the request names a parameter that exists, without a version or label selector.
 func (c call) exists() bool { return c.parameter != nil && c.selector == "" }
 
 func (c call) notFound() error {

@@ -60,7 +60,8 @@ func (s *service) putParameter(
 	return &model.PutParameterResult{Version: &v.Number, Tier: &v.Tier}, nil
 }
 
-// checkImage rejects immediately an image value that AWS accepts and then drops without an error.
+// checkImage verifies that id is an image that the account can use. AWS accepts an invalid value and silently drops it
+// later; this server rejects it at once.
 func (s *service) checkImage(ctx context.Context, account, id string) error {
 	if ids.Check(ids.Image, id) == nil {
 		if _, err := s.images.Image(ctx, account, id); errs.KindOf(err) != errs.NotFound || err == nil {

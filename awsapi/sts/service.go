@@ -51,7 +51,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	return queryserver.New(env.Config, queryserver.Service{
 		Name: "STS", Version: "2011-06-15", Actions: model.Actions(), Run: run,
 		Paths:    []string{"/services/Tokens"},                                // for compatibility with Eucalyptus
-		Unsigned: []string{"AssumeRoleWithWebIdentity", "AssumeRoleWithSAML"}, // run refuses the second by name
+		Unsigned: []string{"AssumeRoleWithWebIdentity", "AssumeRoleWithSAML"}, // run reports SAML as unsupported
 	})
 }
 
@@ -75,7 +75,8 @@ func (s *server) getAccessKeyInfo(
 	return &model.GetAccessKeyInfoResponse{Account: &account}, err
 }
 
-// decodeAuthorizationMessage opens a message about a principal of the caller's account.
+// decodeAuthorizationMessage decodes an authorization failure message, which must be about a principal of the caller's
+// account.
 func (s *server) decodeAuthorizationMessage(
 	_ context.Context, c *call, in *model.DecodeAuthorizationMessageRequest,
 ) (*model.DecodeAuthorizationMessageResponse, error) {

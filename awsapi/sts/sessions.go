@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// defaultUserSession is the length of the sessions of users and federated users in seconds.
+// defaultUserSession is the default session duration for users and federated users, in seconds.
 const defaultUserSession = 43200
 
 func (s *server) assumeRole(
@@ -39,7 +39,7 @@ func (s *server) assumeRoleWithWebIdentity(
 	}
 	a.SessionOptions = decodeOptions(in.Policy, in.PolicyArns, nil)
 	cred, who, err := s.iam.Sessions.AssumeRoleWithWebIdentity(ctx, a, iam.NewSecret(*in.WebIdentityToken))
-	c.Who = cred.Principal // for the observer
+	c.Who = cred.Principal // for the audit log
 	out := encodeSession(&cred, a.SessionOptions)
 	return &model.AssumeRoleWithWebIdentityResponse{
 		Credentials: out.Credentials, AssumedRoleUser: out.AssumedRoleUser, PackedPolicySize: out.PackedPolicySize,

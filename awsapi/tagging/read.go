@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// pageSize is the most items of a page.
+// pageSize is the maximum number of items in a page.
 const pageSize = 100
 
 // each calls found with the resources of an account that have tags. It skips services for which wanted returns false.
@@ -41,7 +41,7 @@ func (s *service) each(
 	})
 }
 
-// collector finds a page among items that come in any order, and keeps little more than that page in memory.
+// collector builds a sorted page from items that arrive in any order, keeping little more than one page in memory.
 type collector[T any] struct {
 	*awshttp.Pager[T]
 	limit int
@@ -170,7 +170,7 @@ func encodeResource(a arn.ARN, set tags.Set, withCompliance bool) model.Resource
 	return out
 }
 
-// distinct returns a page of the texts that pick takes from the tags of all resources.
+// distinct returns a page of the distinct strings that pick extracts from the tags of all resources.
 func (s *service) distinct(
 	ctx context.Context, account string, token *string, pick func(tags.Tag) (string, bool),
 ) ([]string, *string, error) {

@@ -1,8 +1,8 @@
 // Package tagging serves the Resource Groups Tagging API
 // (https://docs.aws.amazon.com/resourcegroupstagging/latest/APIReference/).
 //
-// The package has no rows, and no list of services. It finds resources by the declarations of their tables. It changes
-// tags by invoking the action of the resource's own service, so the caller needs that permission too.
+// The package stores nothing and has no list of services. It finds resources through each service's table declaration.
+// It changes tags by invoking the action of the resource's own service, so the caller needs that permission too.
 package tagging
 
 import (
@@ -28,7 +28,7 @@ const invalidParameter errs.Reason = "InvalidParameterException"
 func open(env awsapi.Environment) (awshttp.Service, error) {
 	s := &service{env}
 	s.Tagged = slices.SortedStableFunc(slices.Values(env.Tagged), func(a, b table.Tagged) int {
-		return strings.Compare(a.Service+":", b.Service+":") // as their ARNs
+		return strings.Compare(a.Service+":", b.Service+":") // ARN order
 	})
 	return awsjson.New(env.Config, awsjson.API{
 		Model: model.Service(), PolicyName: "tag", Invalid: string(invalidParameter),
@@ -60,7 +60,8 @@ func (s *service) arnOf(service, account, resource string) arn.ARN {
 	return a
 }
 
-// parse returns the ARNs of a request. That of an image or a snapshot may name the caller's account.
+// parse parses a request's ARNs. Image and snapshot ARNs normally have no account, but the caller's is accepted and
+// removed.
 func (s *service) parse(account string, list []string) (all []arn.ARN, _ error) {
 	for _, text := range list {
 		a, ok := arn.Parse(text)

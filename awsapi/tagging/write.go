@@ -39,11 +39,12 @@ func (s *service) untagResources(
 	return &model.UntagResourcesOutput{FailedResourcesMap: failed}, err
 }
 
-// changeAll changes one resource after the other, and returns the failures by the ARNs as the request has them.
+// changeAll applies a tag change to each resource in turn. It returns the failures, keyed by the ARN as given in the
+// request.
 func (s *service) changeAll(
 	ctx context.Context, r *awsjson.Request, list []string, change awshttp.TagChange,
 ) (map[string]model.FailureInfo, error) {
-	if len(change.Add)+len(change.Remove) == 0 { // to EC2, no keys would mean all
+	if len(change.Add)+len(change.Remove) == 0 { // EC2's DeleteTags would remove all tags
 		return nil, invalid("The request must have at least one tag.")
 	}
 	resources, err := s.parse(r.Who.AccountID, list)
@@ -80,7 +81,7 @@ func (s *service) change(ctx context.Context, r *awsjson.Request, change awshttp
 	return refuse("Unrecognized service or resource type for tagging")
 }
 
-// changeBucket calls core, because S3 has no actions that can be invoked.
+// changeBucket changes a bucket's tags by calling the bucket service directly, instead of through Router.ChangeTags.
 func (s *service) changeBucket(ctx context.Context, who iam.Principal, change awshttp.TagChange) (err error) {
 	bucket := change.Resource.Resource
 	if len(change.Add) > 0 {

@@ -24,9 +24,9 @@ import (
 // Action is an action of a JSON service. [Do] makes an Action.
 type Action = awshttp.Action[*Request]
 
-// Do is [awshttp.NewAction]. In points to a structure with the members of the input. Any other member is
-// refused, because it would have no effect. The generated tag "check" of a field lists its constraints, with commas
-// between:
+// Do builds an Action; see [awshttp.NewAction]. In points to the input struct. A request with any other field is
+// rejected, because it would have no effect. The generated tag "check" of a field lists its constraints, separated by
+// commas:
 //
 //	required     the member is present and not empty
 //	min=N max=N  bounds of a number, or of the length of anything else
@@ -35,10 +35,10 @@ type Action = awshttp.Action[*Request]
 //	secret       as the last constraint: the audit log does not get the value
 //
 // A zero value counts as absent; a pointer tells the two apart. Without max, a string or a blob may have query.MaxText
-// characters or bytes, and a list query.MaxList fields. All keys and values of a map together may have query.MaxText
+// characters or bytes, and a list query.MaxList items. All keys and values of a map together may have query.MaxText
 // bytes.
 //
-// In the REST protocol, the tag "in" says where a field is that is not in the JSON body:
+// In the REST protocol, the tag "in" locates a field that is outside the JSON body:
 //
 //	path=N       the part of the path after its Nth slash
 //	rest=N       all of the path after its Nth slash
@@ -51,7 +51,7 @@ func Do[In, Found, Out any](
 	return awshttp.NewAction(find, perform)
 }
 
-// OnAccount is the first function of an action without resource-level permissions.
+// OnAccount is the find function of an action without resource-level permissions.
 func OnAccount[In any](_ context.Context, r *Request, _ In) (*Request, error) {
 	r.Require(iam.Request{})
 	return r, nil
@@ -165,7 +165,8 @@ func check(v reflect.Value, tag string) (at, must string) {
 
 func isLarge(tag string) bool { return slices.Contains(strings.Split(tag, ","), "large") }
 
-// exceedsDefault returns AWS's words for a limit that the API model does not have, if v exceeds that limit.
+// exceedsDefault checks v against the server's default limits, which apply where the API model has none. It returns the
+// violated constraint in AWS's wording, or "".
 func exceedsDefault(v reflect.Value, hasMax bool) string {
 	switch kind := v.Kind(); {
 	case kind == reflect.Map:
@@ -192,7 +193,7 @@ func exceedsDefault(v reflect.Value, hasMax bool) string {
 	return ""
 }
 
-// violated returns AWS's words for a constraint if v violates it.
+// violated returns the constraint in AWS's wording if v violates it, and "" otherwise.
 func violated(v reflect.Value, constraint string) string {
 	switch name, arg, _ := strings.Cut(constraint, "="); name {
 	case "enum":

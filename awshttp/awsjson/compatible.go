@@ -16,15 +16,15 @@ import (
 )
 
 // Compatible describes a service that began with the Query protocol, and now has JSON 1.0 and Smithy's RPC v2 CBOR too.
-// All three decode into the same types, and a body may be compressed with gzip. The reason of an *errs.E is the code
-// of the Query protocol, which the clients of the other two get in a header.
+// All three decode into the same types, and a body may be compressed with gzip. The reason of an *errs.E is the Query
+// error code, which JSON and CBOR clients get in a header.
 type Compatible struct {
-	Name    string   // in policies, and in the IDs of shapes: "cloudwatch"
+	Name    string   // service name in IAM policies and Smithy shape IDs: "cloudwatch"
 	Version string   // "2010-08-01"
 	Paths   []string // see awshttp.Route
-	// Shapes holds the names of the exceptions that differ from their codes.
+	// Shapes maps Query error codes to exception names, where they differ.
 	Shapes map[errs.Reason]string
-	// Codes holds the codes of the errors whose reason is the name of the exception instead.
+	// Codes maps exception names to Query error codes, for errors whose reason is the exception name.
 	Codes map[errs.Reason]string
 
 	// The rest is for the Query protocol of SQS.
@@ -44,7 +44,7 @@ const (
 
 func (s *Server) cborPath() string { return "/service/" + s.api.Target + "/operation/" }
 
-// protocolOf prefers the parts of a request that every signature covers.
+// protocolOf detects a request's wire protocol. It relies first on the parts that every signature version covers.
 func (s *Server) protocolOf(fctx *fasthttp.RequestCtx) protocol {
 	switch {
 	case s.api.Namespace != "":

@@ -92,7 +92,7 @@ func exceptionOf(err error) *exception {
 	return &exception{status: 500, code: "InternalFailure", message: "An internal error has occurred.", cause: err}
 }
 
-// unauthenticated converts an error of package queryauth.
+// unauthenticated converts an authentication error from package queryauth to an exception.
 func unauthenticated(err error) error {
 	if m, ok := errors.AsType[*queryauth.Mismatch](err); ok {
 		return &exception{status: 400, code: "InvalidSignatureException", message: m.Message}

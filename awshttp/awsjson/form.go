@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/opt"
 )
 
-// Flattening describes a Query protocol whose lists and maps have no element of their own. It returns the name of the
-// items of a field, and for a map the name of their keys. It is nil for the usual form.
+// Flattening supports a Query protocol with flattened lists and maps, which have no wrapper element. It returns the
+// element name of a field's items and, for a map, of its keys. A nil Flattening means the usual wrapped form.
 type Flattening func(member reflect.StructField) (item, key string)
 
 func (flat Flattening) applies(t reflect.Type) bool {

@@ -21,8 +21,8 @@ type Message struct {
 // Untyped builds an Action from a function that decodes the request itself. The function returns what it has decoded,
 // for the audit log. A nil output gives the status 204.
 //
-// What the function commits does not count toward the budget of the caller's account. Its context is cancelled when the
-// server stops.
+// The function's writes are not charged to the metadata budget of the caller's account. Its context is cancelled when
+// the server stops.
 func Untyped(f func(context.Context, *Request, Message) (out any, in awshttp.Input, err error)) Action {
 	return func(_ context.Context, r *Request) (out any, err error) {
 		m := Message{Path: string(r.fctx.Path()), Query: url.Values{}, Body: r.body}
@@ -46,7 +46,8 @@ func Exception(status int, code, message string, cause error) error {
 	return &exception{status: status, code: code, message: message, cause: cause}
 }
 
-// ownStatus returns the status of an exception of an own service: 400 is left to faults in the input.
+// ownStatus returns the HTTP status of an exception in an Aureole-specific service (see API.Own). Unlike AWS, such a
+// service uses 400 only for invalid input.
 func ownStatus(x *exception) int {
 	switch x.code {
 	case string(AccessDenied), "MissingAuthenticationTokenException", "UnrecognizedClientException",

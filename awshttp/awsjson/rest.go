@@ -39,7 +39,7 @@ type Reply struct {
 	Data   []byte // if it is not nil, the body instead of JSON
 }
 
-// write changes the response that has been made of r.JSON.
+// write adds r's headers to the response, and replaces the JSON body if r.Data is set.
 func (r *Reply) write(fctx *fasthttp.RequestCtx) {
 	for name, value := range r.Header {
 		fctx.Response.Header.Set(name, value)
@@ -50,8 +50,8 @@ func (r *Reply) write(fctx *fasthttp.RequestCtx) {
 	}
 }
 
-// decodeLocated sets the fields of the structure in that have the tag "in". It returns the name of the first field that
-// is invalid, and the constraint that it violates.
+// decodeLocated sets the input fields tagged "in" from the request's path, query, headers or raw body. It returns the
+// name of the first invalid field, and the constraint that it violates.
 func (r *Request) decodeLocated(in reflect.Value) (name, must string) {
 	for f, member := range in.Fields() {
 		var values []string
@@ -59,7 +59,7 @@ func (r *Request) decodeLocated(in reflect.Value) (name, must string) {
 		case "body":
 			member.SetBytes([]byte(r.body))
 		case "path", "rest":
-			i, _ := strconv.Atoi(arg) // a compile-time constant, which the route of the action has
+			i, _ := strconv.Atoi(arg) // a generated constant that is in range for the action's route
 			values = strings.Split(string(r.fctx.Path()), "/")[i:]
 			if where == "rest" {
 				values[0] = strings.Join(values, "/")

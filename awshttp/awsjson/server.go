@@ -43,20 +43,20 @@ type Model struct {
 	SigningName string // also the prefix of the service's actions in policies: "kms"
 	Target      string // the X-Amz-Target prefix, such as "TrentService"; empty in the REST protocol
 	Operations  map[string]Operation
-	Status      map[errs.Reason]int // REST protocol: the statuses of the exceptions that do not have 400
+	Status      map[errs.Reason]int // REST protocol: HTTP status by exception, if it is not 400
 }
 
-// Operation is an implemented action of a [Model]. Its fields are zero unless a method and a path name it.
+// Operation is an implemented action of a [Model]. Its fields are zero except for REST actions.
 type Operation struct {
 	Route  string // method and path, with * for each part that varies: "GET /snapshots/*/blocks"
 	Status int    // HTTP status of a successful response; 0 means 200
 	Data   bool   // the request body is data, not parameters
-	// Unsigned indicates that the action gets every request, and no caller. It may set [Request.Who] for the audit log.
+	// Unsigned indicates that the action runs without authentication. It may set [Request.Who] for the audit log.
 	Unsigned bool
 	Event    string // name of the action in events, if it is not its own
 }
 
-// API is a service.
+// API defines a service: its model, its actions and its protocol options.
 type API struct {
 	Model
 	PolicyName string            // the prefix of the actions in policies, if it is not the signing name
@@ -68,8 +68,8 @@ type API struct {
 	MaxBody    int  // see awshttp.Route
 	Gzip       bool // requests may be compressed, as those of a Compatible service may
 
-	// Own is set for a REST service that AWS does not have, and is its name in events. Its responses are plain JSON,
-	// and its errors have the fields "code" and "message".
+	// Own is set only for an Aureole-specific REST service, and is its name in audit events. Its responses are plain
+	// JSON, and its errors have the fields "code" and "message".
 	Own string
 	// Namespace is set for a service of the REST XML protocol. Such a service is global at AWS, so it always takes
 	// signatures for us-east-1. It also takes Version 3 signatures.
@@ -172,7 +172,7 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	if r.protocol == cborProtocol {
 		e.Output = nil // observers read only XML and JSON
 	} else if r.protocol == xmlProtocol && err == nil && !fctx.IsGet() {
-		e.Output, _ = json.Marshal(out) // observers know only the lists of the Query protocol
+		e.Output, _ = json.Marshal(out) // observers cannot parse REST XML lists
 	}
 	awshttp.DelayResponse(fctx, r.Start)
 	e.Method, e.BytesIn, e.BytesOut = string(fctx.Method()), int64(len(body)), int64(len(fctx.Response.Body()))
@@ -296,7 +296,7 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 	if !httpd.Admit(r.fctx, r.Who.AccountID, throttle.BufferedFor(r.Who.Root)) {
 		return nil, throttled()
 	}
-	// The client of a service that this server lacks learns more from UnknownOperationException.
+	// For an unsupported service, UnknownOperationException is more helpful than a signature error.
 	if m, ok := errors.AsType[*queryauth.Mismatch](err); err != nil && !(ok && m.OtherService && action == nil) {
 		return nil, unauthenticated(err)
 	}

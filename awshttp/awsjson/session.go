@@ -13,7 +13,8 @@ import (
 )
 
 // Session is the output of an action OpenX that continues over a WebSocket. It is called after the request has been
-// observed, with a context that is done when the server stops. Its result is observed as the output of a call CloseX.
+// recorded in the audit log, with a context that is done when the server stops. Its result is recorded as the output of
+// a synthetic CloseX call.
 type Session func(context.Context) any
 
 // WebSocket checks that the request is the handshake of a WebSocket.

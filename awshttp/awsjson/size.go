@@ -6,17 +6,18 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// maxMembers is more than any action allows in a list.
+// maxMembers limits the length of a list or map during decoding. It exceeds every action's own limit.
 const maxMembers = 10 * query.MaxList
 
-// Decoding costs, charged to the request's iam.Budget. The largest valid request, PutMetricData, needs most of it.
+// Decoding costs in steps, the unit of the per-request work limit in iam.Budget. The largest valid request,
+// PutMetricData, needs most of it.
 const (
 	stepsOfValue     = 8
 	stepsOfContainer = 100 // a list, a map or a structure
 )
 
-// affordDecoding returns an error if the body has too many values. The constraints of the model come too late for
-// those: one byte of a body can become a structure of hundreds. invalid is the exception.
+// affordDecoding returns an error if the body has too many values. It must run before decoding, because one byte of
+// input can allocate a struct of hundreds of bytes. invalid is the exception to return.
 func (r *Request) affordDecoding(invalid errs.Reason) error {
 	var steps, longest int
 	if r.protocol == cborProtocol {

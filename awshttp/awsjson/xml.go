@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// decodeXML is like decodeJSON for the REST XML protocol. The types limit the depth.
+// decodeXML is like decodeJSON for the REST XML protocol. The input type bounds the recursion depth.
 func decodeXML(body string, in any, invalid errs.Reason) error {
 	if body == "" {
 		return nil
@@ -133,7 +133,8 @@ func (s *Server) writeXML(id string, x *exception) []byte {
 	return w.Bytes()
 }
 
-// authenticate verifies a signature with auth. The REST XML protocol takes two further kinds; see [API].
+// authenticate verifies a signature with auth. The REST XML protocol also accepts us-east-1 and Version 3 signatures;
+// see [API].
 func (s *Server) authenticate(
 	ctx context.Context, auth *queryauth.Authenticator, r *Request, body queryauth.Body,
 ) (queryauth.Caller, error) {

@@ -29,14 +29,14 @@ func (g *generator) decoders() string {
 	return withImports(b.String(), "math", "github.com/aureole-cloud/aureole/awshttp/query")
 }
 
-// longInSNS are the shapes of messages and documents, whose sizes the handlers check.
+// longInSNS lists the SNS shapes that may exceed the default size limit. Their handlers check the size.
 var longInSNS = []string{"message", "attributeValue", "String", "Binary"}
 
 // constraint returns the name of the variable that holds the constraints of a shape.
 func (g *generator) constraint(name string) string {
 	s := *g.Shapes[name]
 	switch name {
-	case "accessKeyIdType": // the operator may choose ids that AWS has not
+	case "accessKeyIdType": // the operator may import ids that AWS would reject
 		s.Min, s.Pattern = new(3.0), `[\w.-]+`
 	case "TemplateBody": // the model has no maximum
 		s.Max = new(51200.0)
@@ -46,7 +46,7 @@ func (g *generator) constraint(name string) string {
 		s.Min = new(float64(math.MinInt32))
 	case "DefaultInstanceWarmup":
 		s.Min = new(-1.0)
-	case "accountAliasType": // Go's expressions cannot look ahead
+	case "accountAliasType": // Go's regexp has no lookahead
 		s.Pattern = `[a-z0-9](-?[a-z0-9])+`
 	}
 	if g.Metadata.EndpointPrefix == "sns" && slices.Contains(longInSNS, name) {
@@ -104,7 +104,7 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 		}
 		b.WriteString(")\n")
 	}
-	if !g.isEC2() { // other services report all broken constraints together, and in other words
+	if !g.isEC2() { // other services report all broken constraints together, and with different wording
 		fmt.Fprintf(b, "d.Check(n, %q, %t, %s)\n", q, g.Shapes[name].requires(m.name), g.constraint(m.Shape))
 		t = &shape{Type: t.Type, Member: t.Member, Value: t.Value}
 	}

@@ -23,8 +23,8 @@ var openEnums = map[string]bool{
 	"SpotAllocationStrategy":          true,
 }
 
-// checkedByHandler are fields for which handlers return other errors than MissingParameter or InvalidParameterValue if
-// they are missing or have an invalid length.
+// checkedByHandler are fields whose presence and length the handler checks, because the error is not the generic
+// MissingParameter or InvalidParameterValue.
 var checkedByHandler = map[string]bool{
 	"RebootInstancesRequest.InstanceIds": true, "StartInstancesRequest.InstanceIds": true,
 	"StopInstancesRequest.InstanceIds": true, "TerminateInstancesRequest.InstanceIds": true,
@@ -41,9 +41,10 @@ var anyCase = map[string]bool{"RuleAction": true}
 // generator tracks which shapes are needed, and for which purpose.
 type generator struct {
 	*apiModel
-	built       []string
-	unsupported map[string][]string // members of requests that no handler uses, with the values that change nothing
-	only        map[string][]string // members of requests that support only these values of their enumerations
+	built []string
+	// Request fields that no handler uses, with the no-op values that are still accepted.
+	unsupported map[string][]string
+	only        map[string][]string // enum request fields, with the subset of values that is supported
 	in, out     map[string]bool     // structures to decode; to encode
 	structs     []string            // all, sorted
 	enumNames   []string            // enumerations that requests are checked against
@@ -99,6 +100,7 @@ func (g *generator) unread(name string, m *member) bool {
 	return ok
 }
 
+// reach adds a shape and all shapes reachable from it to set. In requests, it skips unsupported fields.
 func (g *generator) reach(name string, set map[string]bool, request bool) {
 	if set[name] {
 		return

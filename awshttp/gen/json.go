@@ -118,7 +118,7 @@ func (g *generator) jsonConstraints(s *shape, m *member) string {
 	return strings.Join(all, ",")
 }
 
-// arnLabel is the last part of a path that holds the ARN of a resource, which has a slash.
+// arnLabel is the label of a trailing path parameter that holds a resource ARN, and so contains a slash.
 const arnLabel = "resourceArn"
 
 var pathLabel = regexp.MustCompile(`\{[^}]*\}`)

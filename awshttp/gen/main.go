@@ -74,7 +74,7 @@ func run(service, here string, newest bool) error {
 	return nil
 }
 
-// files returns the generated code by the variable part of the file's name.
+// files returns the generated code, keyed by NAME in zz_generated_NAME.go.
 func (g *generator) files(here string) (map[string]string, error) {
 	if g.isJSON() {
 		overrides, err := readLines(filepath.Join(here, constraintsFile))

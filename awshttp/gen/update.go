@@ -18,8 +18,8 @@ import (
 	"strings"
 )
 
-// update replaces the model by that of the newest botocore and prints the changes that matter for this server. It adds
-// new parameters of implemented actions to unsupported.txt.
+// update replaces the model with the one from the newest botocore and prints the changes that matter for this server.
+// It adds new parameters of implemented actions to unsupported.txt.
 func update(service, here string, built []string) error {
 	old, err := readModel(filepath.Join(here, service+".json"))
 	if err != nil {

@@ -17,7 +17,7 @@ func (c Client) HasLeft() bool {
 	return c.conn != nil && (c.conn.closed.Load() || hasHungUp(c.conn.Conn))
 }
 
-// Charge is like [Admit] for a request that has begun as one of [throttle.Anonymous].
+// Charge admits a request under an account's limits, like [Admit], after it was first admitted as [throttle.Anonymous].
 func (c Client) Charge(account string) bool {
 	if c.conn == nil || c.conn.l.clients.Accounts == nil {
 		return true

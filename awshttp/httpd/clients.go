@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
 )
 
-// Clients limits how many connections and how much memory each client address can use. The memory is what requests hold
-// before their callers are authenticated. All servers of a process share one Clients.
+// Clients limits how many connections and how much memory each client address can use. The memory limit covers requests
+// until their callers are authenticated. All servers of a process share one Clients.
 //
 // An address may use no more than it leaves free for all others. So a single address can use half of the total, and
 // each one less if there are more of them. This way a proxy or a gateway with many clients works normally, and no
@@ -21,7 +21,8 @@ import (
 type Clients struct {
 	// Accounts limits the calls of each account; nil means no limits. Set it before the first connection.
 	Accounts *throttle.Gate
-	// TrustPlainHTTP indicates that no [Origin] is Exposed. Set it before the first connection.
+	// TrustPlainHTTP treats unencrypted connections as safe from eavesdropping, so that Origin.Exposed is never set.
+	// Set it before the first connection.
 	TrustPlainHTTP bool
 
 	conns, memory *throttle.Pool[netip.Addr]
@@ -61,7 +62,7 @@ func (c *Clients) client(a netip.Addr) netip.Addr {
 		return netip.Addr{}
 	}
 	if a.Is6() {
-		p, _ := a.Prefix(64) // an IPv6 address has more than 64 bits, so there is not an error
+		p, _ := a.Prefix(64) // cannot fail for an IPv6 address
 		a = p.Addr()
 	}
 	return a
@@ -102,7 +103,8 @@ const (
 
 // Admit waits until the limits of an account let a request begin. If it returns false, the front end must respond with
 // its throttling error. Call Admit once the signature is checked, with throttle.Anonymous unless the signature is
-// valid. The connection tells the limits when the request waits for its client and when the response has been sent.
+// valid. The connection notifies the throttle when the request waits for its client and when the response has been
+// sent.
 func Admit(ctx *fasthttp.RequestCtx, account string, kind throttle.Kind) bool {
 	c := connOf(ctx)
 	if c == nil || c.l.clients.Accounts == nil {
@@ -119,7 +121,7 @@ func Admit(ctx *fasthttp.RequestCtx, account string, kind throttle.Kind) bool {
 
 func (c *conn) beginCall(account string, kind throttle.Kind) bool {
 	admitted := c.call.Begin(c.l.clients.Accounts, account, kind)
-	if c.closed.Load() { // by another goroutine, which may have called End before Begin
+	if c.closed.Load() { // closed by another goroutine, which may have called End before Begin
 		c.call.End()
 	}
 	return admitted
@@ -149,8 +151,9 @@ func Park(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// Competing reports whether the request's account has to share the server at the moment. A request has one concurrency
-// slot, so it should then not keep many goroutines busy. Any goroutine of the request may call Competing.
+// Competing reports whether the request's account is currently competing with other accounts for the server. A request
+// has one concurrency slot, so it should then not keep many goroutines busy. Any goroutine of the request may call
+// Competing.
 func Competing(ctx *fasthttp.RequestCtx) bool {
 	c := connOf(ctx)
 	return c != nil && c.call.Limited()
@@ -183,7 +186,7 @@ type sharedConn struct {
 	leave func()
 }
 
-// CloseWrite closes the sending half, if the connection has halves.
+// CloseWrite closes the sending half, if the connection supports half-close.
 func (c *sharedConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -196,7 +199,7 @@ func (c *sharedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// Reserve is throttle.Call.Reserve for the call of a request.
+// Reserve reserves memory for a large response from the account's allowance; see throttle.Call.Reserve.
 func Reserve(ctx *fasthttp.RequestCtx, size int, encoded bool) bool {
 	if size < throttle.LargeResponse {
 		return true

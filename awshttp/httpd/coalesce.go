@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	minCoalesced = 512 << 10 // bytes of a body; smaller ones do not repay the two further system calls
+	minCoalesced = 512 << 10 // minimum body size; smaller ones are not worth two extra system calls
 	gatherLen    = 128 << 10 // bytes of TLS records that one system call sends
 	maxRecord    = 18 << 10  // bytes of a TLS record (RFC 5246, section 6.2.3)
 )
@@ -16,7 +16,7 @@ type records [gatherLen + maxRecord]byte
 
 // Coalesce calls send, which writes a response body of size bytes. Meanwhile the connection holds back short packets,
 // and gathers TLS records: otherwise each record would take a system call, and each call would end in a short packet.
-// All that was written has been sent when Coalesce returns. The error is that of the connection.
+// All that was written has been sent when Coalesce returns. It returns the connection's write error.
 func Coalesce(ctx *fasthttp.RequestCtx, size int64, send func()) error {
 	c := connOf(ctx)
 	if c == nil || size < minCoalesced {

@@ -44,11 +44,11 @@ type Limits struct {
 	WriteBuffer    int           // size of each connection's write buffer
 	HeaderTimeout  time.Duration // from the first byte of a request to the end of its headers
 	KeepAlive      time.Duration // between two requests on a connection
-	BodyIdle       time.Duration // in which at least MinProgress bytes of a body must arrive
-	WriteIdle      time.Duration // in which the client must accept at least one byte of a response
+	BodyIdle       time.Duration // time in which at least MinProgress bytes of a body must arrive
+	WriteIdle      time.Duration // time in which the client must accept at least one byte of a response
 	MinProgress    int           // see BodyIdle
 	LingerBytes    int           // unread input that is read and dropped before a connection is closed
-	LingerTime     time.Duration // maximum time for that
+	LingerTime     time.Duration // maximum time to spend discarding that input
 }
 
 // DefaultLimits returns limits for a server on an open network.
@@ -62,7 +62,7 @@ func DefaultLimits() Limits {
 		BodyIdle:       30 * time.Second,
 		WriteIdle:      60 * time.Second,
 		MinProgress:    1 << 10,
-		// the usual size of an upload's part; with less, its client would get a reset instead of the response
+		// A typical multipart upload part. With less, its sender would get a TCP reset instead of the response.
 		LingerBytes: 16 << 20,
 		LingerTime:  2 * time.Second,
 	}

@@ -17,14 +17,14 @@ import (
 
 // conn is a connection whose deadlines are extended as long as the client makes progress.
 //
-// readLimit is the time when the client has run out of time. The deadline of the socket, readArmed, is the same or
-// earlier. If it expires too early, it is set again. So a busy connection sets a timer only occasionally, not several
-// times per request.
+// readLimit is the client's logical read deadline. The socket's actual deadline, readArmed, may be earlier, and is
+// re-armed if it fires early. A busy connection therefore resets its timer only occasionally, not several times per
+// request.
 //
 // One goroutine reads and writes. Close may be called from another.
 type conn struct {
 	net.Conn
-	// TLS state of a client whose TLS ends at another node, which has passed the connection on
+	// passedTLS is the client's TLS state if another node terminated TLS and forwarded the connection.
 	passedTLS *tls.ConnectionState
 
 	l         *listener
@@ -33,14 +33,14 @@ type conn struct {
 	forwarded Origin // origin of a trusted proxy's current request; zero between requests
 
 	counted sync.Mutex   // guards client, and changes of held
-	client  netip.Addr   // the address to which the connection and held are counted
+	client  netip.Addr   // the address charged for the connection and for held
 	held    atomic.Int64 // bytes that Hold has reserved
 
 	call     throttle.Call // see Admit
 	busy     stopwatch
 	signer   signer // see Follow
 	admitted bool   // Admit was called for the current request
-	received int    // bytes of the current request before that
+	received int    // bytes read for the current request before Admit
 
 	readLimit, readArmed time.Time
 	writeArmed           time.Time
@@ -55,8 +55,8 @@ type conn struct {
 	closed atomic.Bool
 }
 
-// SetReadDeadline is called by fasthttp when it begins to wait for the next request or for the rest of a header.
-// Everything of the previous request has then been read.
+// SetReadDeadline is called by fasthttp when it begins to wait for the next request or for the rest of a header. The
+// previous request has been fully read by then, so this resets the per-request state.
 func (c *conn) SetReadDeadline(t time.Time) error {
 	if t.Sub(c.readLimit) > bodyFollows/2 && !c.readLimit.IsZero() {
 		c.startBody()

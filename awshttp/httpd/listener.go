@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// At most maxRefused connections beyond the limit stay open, for at most refusedWait, until their requests begin.
+// Connections over the limit are kept open until their request arrives, so that they can be sent an error. At most
+// maxRefused wait at once, each for at most refusedWait.
 const (
 	maxRefused  = 16
 	refusedWait = time.Second
@@ -29,7 +30,7 @@ type listener struct {
 	once    sync.Once
 	records sync.Pool // see Coalesce
 
-	refusing sync.WaitGroup // Accept waits for these goroutines before it reports the end
+	refusing sync.WaitGroup // goroutines started by refuse; Accept waits for them before it returns ErrClosed
 	waiting  atomic.Int32   // their number
 
 	mu struct {
@@ -68,7 +69,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		if passed, ok := nc.(interface{ ClientTLS() *tls.ConnectionState }); ok {
 			c.passedTLS = passed.ClientTLS()
 		}
-		// A header must not get a guest past its endpoint's policy.
+		// Never trust a VPC endpoint's client as a proxy: a forwarding header would bypass the endpoint policy.
 		hasEndpoint := Origin{Addr: nc.RemoteAddr()}.VPCClient() != nil
 		c.proxy = !hasEndpoint && within(l.clients.proxies, peer)
 		c.exposed = !c.proxy && l.clients.exposes(nc.RemoteAddr())

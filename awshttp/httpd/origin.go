@@ -26,7 +26,7 @@ type Origin struct {
 	// host.
 	Exposed bool
 
-	session tlsSession // nil unless the client's own TLS session ends at a node
+	session tlsSession // nil unless a node, rather than a proxy, terminated the client's TLS
 }
 
 type tlsSession interface{ ConnectionState() tls.ConnectionState }
@@ -41,7 +41,7 @@ func OriginOf(ctx *fasthttp.RequestCtx) Origin {
 
 type guestKey struct{}
 
-// GuestOf is like [Origin.VPCClient] for the connection of a request, whatever SetGuest was given.
+// GuestOf is like [Origin.VPCClient] for the connection of a request, ignoring any SetGuest override.
 func GuestOf(ctx *fasthttp.RequestCtx) *iam.VPCClient {
 	return Origin{Addr: ctx.RemoteAddr()}.VPCClient()
 }
@@ -129,7 +129,7 @@ func (o Origin) Scheme() string {
 	return "http"
 }
 
-// TLS describes the TLS session of the client. It returns nil without TLS, and if the session ended at a proxy.
+// TLS describes the TLS session of the client. It returns nil without TLS, and if a proxy terminated it.
 func (o Origin) TLS() *tls.ConnectionState {
 	if o.session == nil {
 		return nil
@@ -139,10 +139,10 @@ func (o Origin) TLS() *tls.ConnectionState {
 
 // forwardedOrigin returns the origin of a request that a trusted proxy has sent.
 //
-// Each proxy appends the address of its peer to X-Forwarded-For, and the client may have sent any beginning. So the
+// Each proxy appends the address of its peer to X-Forwarded-For, and the client can forge the leading entries. So the
 // client is the last address that is not that of a trusted proxy. A proxy may append to X-Forwarded-Proto as well, so
-// the request is secure only if every value says so. Other headers, such as Forwarded and X-Real-IP, are never read:
-// a proxy that does not set them passes on what the client sent.
+// the request is secure only if every value says so. Other headers, such as Forwarded and X-Real-IP, are never read: a
+// proxy that does not set them passes on what the client sent.
 func (c *Clients) forwardedOrigin(ctx *fasthttp.RequestCtx) Origin {
 	o := socketOrigin(ctx)
 	hops := headerValues(ctx, fasthttp.HeaderXForwardedFor)

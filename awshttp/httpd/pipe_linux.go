@@ -81,8 +81,8 @@ func (c *conn) splice(fd, n int) (int, error) {
 		var serr error
 		err := raw.Write(func(socket uintptr) bool {
 			for sent < n {
-				// The call never blocks, so it is raw: the scheduler would give the processor to another thread
-				// meanwhile.
+				// The call never blocks, so use a raw syscall. Otherwise the Go scheduler might hand this P to another
+				// thread.
 				k, _, errno := unix.RawSyscall6(unix.SYS_SPLICE, uintptr(fd), 0, socket, 0, uintptr(n-sent),
 					unix.SPLICE_F_NONBLOCK)
 				switch {
@@ -117,7 +117,8 @@ func (c *conn) splice(fd, n int) (int, error) {
 	return sent, nil
 }
 
-// hasHungUp reports whether the peer of a socket sends no more, even if some of its data has not been read.
+// hasHungUp reports whether the peer of a socket has closed its sending half, even if some of its data has not been
+// read.
 func hasHungUp(c net.Conn) (hungUp bool) {
 	socket, ok := c.(syscall.Conn)
 	if !ok {

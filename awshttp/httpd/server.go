@@ -220,7 +220,8 @@ func (s *Server) expect(ctx *fasthttp.RequestCtx) int {
 func (s *Server) afterHandler(ctx *fasthttp.RequestCtx) {
 	c := connOf(ctx)
 	if c != nil && !c.admitted && ctx.Response.StatusCode()/100 == 4 {
-		Admit(ctx, throttle.Anonymous, throttle.Streamed) // refused before its signature was checked; it only waits
+		// Rejected before authentication; Admit only slows the client down.
+		Admit(ctx, throttle.Anonymous, throttle.Streamed)
 	}
 	if c != nil && !ctx.Response.IsBodyStream() {
 		c.call.Complete(len(ctx.Response.Body()))
@@ -245,7 +246,7 @@ func (s *Server) broken(ctx *fasthttp.RequestCtx, err error) {
 	if c := connOf(ctx); c != nil && errors.As(err, &record) && record.Conn != nil &&
 		looksLikeHTTP(record.RecordHeader) {
 		c.unread.Store(true)
-		// below TLS: what fasthttp writes afterwards finds no session and is dropped
+		// Write to the raw connection. fasthttp's own response is dropped, since there is no TLS session.
 		_, _ = io.WriteString(c, plainOnTLS)
 		return
 	}

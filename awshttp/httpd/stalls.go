@@ -15,7 +15,7 @@ const stallAfter = 20 * time.Second
 // request waits for its client or for the limits of its account does not count.
 type Stalls struct {
 	Count   int           // number of requests that are stalled now
-	Longest time.Duration // for how long the first of them has been waiting
+	Longest time.Duration // duration of the longest current stall
 	Ended   time.Time     // when a stall has last ended; zero if none has
 }
 
@@ -84,8 +84,8 @@ func NoteProgress(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// WatchWork measures work whose progress the connection does not show, because the response is kept alive meanwhile.
-// Any goroutine may call progress. The caller must call done.
+// WatchWork starts a separate stall timer for work during which keep-alive bytes are sent, which would otherwise count
+// as progress. Any goroutine may call progress. The caller must call done.
 func WatchWork(ctx *fasthttp.RequestCtx) (progress, done func()) {
 	c := connOf(ctx)
 	if c == nil {

@@ -37,7 +37,7 @@ func NewPattern(text string) *Pattern {
 	})}
 }
 
-// Check records which constraint a parameter breaks, in the words of services of the dialect AWS.
+// Check validates a parameter against c, and records any violation in the wording of the awsQuery services.
 func (d *Decoder) Check(n *Node, name string, required bool, c *Constraint) {
 	kid := cmp.Or(n.kids[name], &Node{name: name, up: n})
 	value, rule := "'"+errs.Clip(kid.value)+"' ", ""
@@ -85,10 +85,11 @@ func (d *Decoder) Check(n *Node, name string, required bool, c *Constraint) {
 	}
 }
 
-// listItem matches the name of an item of a list. AWS reports the fault of such a string as one of its list.
+// listItem matches the name of an item of a list. AWS reports an invalid string item as a violation on the whole list.
 var listItem = regexp.MustCompile(`^(.*)\.\d+\.member$`)
 
-// fieldName returns a parameter's name as messages about constraints have it: Tags.member.1.Key is tags.1.member.key.
+// fieldName converts a parameter name to the form used in validation messages: Tags.member.1.Key becomes
+// tags.1.member.key.
 func fieldName(path string) string {
 	parts := strings.Split(path, ".")
 	for i := range parts {

@@ -22,7 +22,7 @@ type Decoder struct {
 
 	form    *Form
 	err     *queryerr.Error
-	long    *queryerr.Error // about a list that is too long to be read
+	long    *queryerr.Error // error for a list that is too long to read
 	broken  []string        // violations that Check has found
 	refused []string        // a sentence for each parameter that is not supported
 	input   Input
@@ -89,7 +89,7 @@ func (d *Decoder) read(n *Node) {
 	d.input.params = append(d.input.params, param{n.as, n.value})
 }
 
-// spell sets the spelling that the parameter which was read last has in the input.
+// spell replaces the most recently read value in the Input with its canonical form.
 func (d *Decoder) spell(value string) { d.input.params[len(d.input.params)-1].value = value }
 
 // String reads a string.

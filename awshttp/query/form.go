@@ -117,8 +117,8 @@ func (d Dialect) Form(action string, p map[string]string) (*Form, error) {
 // keepsEmpty reports whether an empty value of a parameter has a meaning. Other parameters with an empty value count as
 // missing: Packer, for example, sends SubnetId= if its template names no subnet, and EC2 then uses the default subnet.
 // Empty values have a meaning for Value (of a tag, a filter or a description that is removed), for members of lists,
-// and for NoDevice, for which AWS's reference requires an empty string. Terraform makes a launch template without
-// settings by empty user data. An empty GroupName takes an instance out of its placement group.
+// and for NoDevice, for which AWS's reference requires an empty string. Terraform sends empty user data to create a
+// launch template that has no settings. An empty GroupName takes an instance out of its placement group.
 func keepsEmpty(action, name string) bool {
 	last := name[strings.LastIndexByte(name, '.')+1:]
 	return last == "Value" || last == "NoDevice" || name == "LaunchTemplateData.UserData" ||

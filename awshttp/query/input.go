@@ -80,7 +80,7 @@ func (in Input) Members() map[string]any {
 	return members
 }
 
-// nest returns the string, list or structure that consists of params, whose names are equal before an offset.
+// nest builds a string, list or structure from params, whose names all share their first offset bytes.
 func nest(params []param, offset int) any {
 	if offset > len(params[0].name) {
 		return params[0].value

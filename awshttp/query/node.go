@@ -17,7 +17,7 @@ type Node struct {
 	set   bool // the request has a parameter with exactly this name
 	read  bool // a decoder has read the value
 	kids  map[string]*Node
-	order []*Node // the kids in the order of the request, so that errors do not depend on the order of a map
+	order []*Node // the children in request order, for deterministic errors
 }
 
 func (n *Node) add(name, value string) error {
@@ -82,8 +82,8 @@ func (n *Node) path() string {
 	return n.name
 }
 
-// members returns the members of a list, sorted by their numbers. If one has no number, it returns only that one, as
-// bad.
+// members returns the members of a list, sorted by their numbers. If a member is not numbered, it returns that member
+// as bad, and no list.
 func (n *Node) members() (list []*Node, bad *Node) {
 	type numbered struct {
 		i   int
@@ -122,5 +122,6 @@ func (n *Node) appendUnread(names []string) []string {
 	return names
 }
 
-// Place returns the arguments by which a [Decoder] reads the node itself, such as a member of a list.
+// Place returns the parent and name to pass to a [Decoder] method in order to read n itself, for example as a list
+// item.
 func (n *Node) Place() (parent *Node, name string) { return n.up, n.name }

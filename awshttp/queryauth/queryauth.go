@@ -24,7 +24,8 @@ import (
 // ErrUnsigned means that the request is not signed.
 var ErrUnsigned = errors.New("queryauth: the request is not signed")
 
-// Mismatch is the error for a valid signature that does not hold for the request. Its message is for the client.
+// Mismatch is the error for a valid signature that has the wrong scope or does not cover the request. Its message is
+// for the client.
 type Mismatch struct {
 	Message      string
 	OtherService bool // the signature was made for another service
@@ -60,7 +61,7 @@ type BodyKind uint8
 const (
 	Document BodyKind = iota // parameters, which must be signed
 	Form                     // parameters, which must be signed and may include the signature
-	Data                     // no parameters; AWS's clients do not sign such a body, but a header with its checksum
+	Data                     // payload data; AWS clients sign a checksum header instead of the body
 )
 
 // Caller is who has signed a request.
@@ -104,8 +105,8 @@ func (a *Authenticator) Who(
 	}
 	auth, err := a.verifier.Parse(&r)
 	if err != nil {
-		// The router does not read the body if the key is unknown or has expired. That is then the fault to report, and
-		// not that the body lacks the hash which the client has named.
+		// The router does not read the body if the key is unknown or has expired. Report that cause, rather than the
+		// resulting body hash mismatch.
 		return who, cmp.Or(a.CheckKey(ctx, fctx, now), err)
 	}
 	who.Scheme = auth.Scheme.String()
@@ -130,8 +131,8 @@ func (a *Authenticator) Who(
 	return who, nil
 }
 
-// madeUp reports whether a signing name is the one that boto 2 makes up: the first label of the endpoint's host name.
-// The router has passed the names of this server's other services to those services.
+// madeUp reports whether a signing name is the one that boto 2 derives: the first label of the endpoint's host name.
+// Requests signed for this server's other services never get here, because the router sends them to those services.
 func madeUp(service, host string) bool {
 	label, _, _ := strings.Cut(host, ".")
 	withoutPort, _, _ := strings.Cut(label, ":")

@@ -1,6 +1,6 @@
 package queryerr
 
-// Error codes that the front end itself returns. Those for resources are the error reasons from core.
+// Error codes that the front end itself returns. Resource-specific codes come from the core packages' error reasons.
 const (
 	AuthFailure                 = "AuthFailure"
 	DryRunOperation             = "DryRunOperation"

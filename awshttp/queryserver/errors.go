@@ -28,7 +28,7 @@ func ec2AuthError(err error) error {
 		return queryerr.New(queryerr.AuthFailure, "AWS was not able to validate the provided access credentials")
 	case errors.Is(err, iam.ErrExpired):
 		return queryerr.New(queryerr.RequestExpired, "Request has expired.")
-	case errs.ReasonOf(err) == sigv4.SignatureDoesNotMatch: // a trace shows the key
+	case errs.ReasonOf(err) == sigv4.SignatureDoesNotMatch: // keep the cause, so that a trace shows the access key
 		e := queryerr.From(err)
 		return failure(e.Status, e.Code, e.Message, err)
 	}
@@ -67,7 +67,7 @@ func authError(err error) *queryerr.Error {
 	return failure(400, "IncompleteSignature", e.Msg, nil)
 }
 
-// statuses holds the HTTP statuses for errors of core whose reason is an error code.
+// statuses maps error kinds to HTTP statuses, for core errors whose reason is an AWS error code.
 var statuses = map[errs.Kind]int{
 	errs.Invalid: 400, errs.Denied: 403, errs.NotFound: 404, errs.Exists: 409, errs.Conflict: 409, errs.Limit: 409,
 }

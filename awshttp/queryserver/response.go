@@ -39,7 +39,8 @@ func (r *exchange) respond(out Result, err error) {
 	r.observe(string(r.fctx.Method()), output, len(res.Body()), failure)
 }
 
-// render returns the XML document for a result or an error. The failure of a result has only the status 200.
+// render returns the XML document for a result or an error. failure is never nil: on success it holds only the status
+// 200.
 func (r *exchange) render(buf []byte, out Result, err error) (document []byte, failure *queryerr.Error) {
 	switch {
 	case err == nil:
@@ -183,15 +184,16 @@ func (r *exchange) errorDocument(e *queryerr.Error) []byte {
 }
 
 const (
-	// maxCompressed is the maximum size of responses that are compressed. Larger ones would not fit into one read.
+	// maxCompressed is the maximum size of responses that are compressed. Larger ones would still exceed
+	// awshttp.OneRead.
 	maxCompressed = 48 << 10
 	// maxKeptDocument is the size of the largest buffer that is used again: a page of 1,000 instances fits.
 	maxKeptDocument = 6 << 20
 )
 
-// compress compresses a response if the client accepts this and the result is small enough to be sent without delay.
-// The AWS SDK for Go accepts it: a compressed description of five instances has 2.3 KiB. EC2 also sends the header Vary
-// with Accept-Encoding.
+// compress compresses a response if the client accepts this and the result is small enough to avoid
+// awshttp.DelayResponse. The AWS SDK for Go accepts it: a compressed description of five instances has 2.3 KiB. EC2
+// also sends the header Vary with Accept-Encoding.
 func (r *exchange) compress() {
 	res := &r.fctx.Response
 	body := res.Body()

@@ -1,6 +1,6 @@
 // Package queryserver is the request path of all Query services. It parses a request, verifies its signature, calls the
-// service, writes the result or the error in the service's dialect, and calls the observer, even after a panic. It
-// knows no action and decides no permission.
+// service, writes the result or the error in the service's dialect, and calls the observer, even after a panic. Actions
+// and their permissions are left to the services.
 package queryserver
 
 import (
@@ -40,7 +40,7 @@ type Service struct {
 	Name     string // "IAM"
 	Dialect  query.Dialect
 	Version  string
-	Actions  []string                                        // all of the API model, sorted
+	Actions  []string                                        // every action in the API model, sorted
 	Paths    []string                                        // see awshttp.Route
 	Unsigned []string                                        // actions that need no signature
 	Run      func(context.Context, *Request) (Result, error) // must call Request.Decode
@@ -58,7 +58,8 @@ type Service struct {
 	Files map[string]func(context.Context) ([]byte, error)
 	// Put handles PUT requests below Paths, as the action Put. Nothing but the path authenticates them.
 	Put func(ctx context.Context, path, body string) error
-	// Identify authenticates the requests whose header Authorization has the Scheme. It gets the rest of the header.
+	// Identify authenticates requests whose Authorization header uses the custom scheme named by Scheme. It receives
+	// the rest of the header.
 	Scheme   string
 	Identify func(ctx context.Context, from httpd.Origin, action, credentials string) (iam.Principal, error)
 
@@ -79,7 +80,7 @@ type Request struct {
 	Time      time.Time
 	SignedV2  bool   // with Signature Version 2
 	Operator  bool   // made by [Server.InvokeForm]
-	Path      string // path of the URL; empty for a call of another service
+	Path      string // URL path; empty for an internal call from another service
 
 	// Finally, if Service.Run sets it, is called once the response is encoded.
 	Finally func()
@@ -222,7 +223,8 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	}
 	// copied, because decoded strings may be used longer than the connection's buffer
 	out, err := r.run(ctx, string(body), tooLarge)
-	// Only EC2 has changes with large outputs, such as RunInstances.
+	// Skip EC2's mutating actions, such as RunInstances: their output can be large, and a change that has been made
+	// must not be reported as throttled.
 	if err == nil && (!r.isEC2() || strings.HasPrefix(r.Action, "Describe")) && !awshttp.ReserveResponse(fctx, out) {
 		err = s.throttled()
 	}
@@ -296,7 +298,7 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		err = nil
 	}
 	if m, ok := errors.AsType[*queryauth.Mismatch](err); ok && m.OtherService && !known {
-		err = nil // the client of a service that this server lacks learns more from InvalidAction
+		err = nil // for an unsupported service, InvalidAction is more helpful than a signature error
 	}
 	switch {
 	case !httpd.Admit(r.fctx, r.Who.AccountID, throttle.BufferedFor(r.Who.Root)):

@@ -34,9 +34,10 @@ const (
 	bufferTimeout = 30 * time.Second
 	// A client may begin its next call before the server has noticed the end of the last one.
 	concurrentTimeout = 100 * time.Millisecond
-	// A call that has begun continues without a slot after this time, because other calls may wait for what it holds.
+	// resumeTimeout is how long a paused call waits to regain a slot. It then continues without one, because other
+	// calls may be waiting for resources that it holds.
 	resumeTimeout = time.Second
-	// refusalPause delays a refusal by a hard limit while accounts compete.
+	// refusalPause delays a refusal by a hard limit while accounts compete for saturated CPUs.
 	refusalPause = time.Second
 )
 
@@ -67,7 +68,7 @@ type Call struct {
 	working bool     // the server has work left to do, for which the call needs a slot
 
 	buffers  *semaphore         // buffer semaphore of the account, for the kind of the call
-	memory   *weighted.Weighted // likewise
+	memory   *weighted.Weighted // the account's response memory, for the kind of the call
 	reserved int64              // bytes of memory
 
 	hasTurn, isConcurrent, isBuffered bool // which semaphores of the account the call holds
@@ -98,7 +99,7 @@ func (c *Call) Begin(g *Gate, account string, kind Kind) bool {
 	return false
 }
 
-// begin passes the limits sequentially. If a limit refuses the call, begin returns the counter of that limit.
+// begin checks each limit in turn. If a limit refuses the call, begin returns the counter of that limit.
 func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 	a, counts := c.account, &c.gate.Counts
 	acquire := func(s *semaphore, held *bool, timeout time.Duration) bool {
@@ -111,7 +112,7 @@ func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 		c.buffers, c.memory = &a.bufferedOfRoot, a.memoryOfRoot
 	}
 	limits := c.gate.cfg.Limits(a.id)
-	if limits.Concurrent == 0 { // a semaphore of that size would admit all calls that wait
+	if limits.Concurrent == 0 { // a semaphore of size 0 would mean unlimited
 		return &counts.RefusedConcurrency, false
 	}
 	a.concurrent.resize(limits.Concurrent)

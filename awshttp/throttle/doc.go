@@ -9,8 +9,8 @@
 //     after five seconds. An account with much less demand than the busiest one gets extra slots.
 //   - A call holds no slot while it waits for its client, so slow transfers keep no other call waiting. A call that has
 //     begun is refused only by [Call.Reserve].
-//   - Callers without a valid signature share the account [Anonymous]. They are slowed down for the sake of accounts,
-//     but no account is slowed down for their sake: otherwise a health check would count as a second tenant.
+//   - Callers without a valid signature share the account [Anonymous]. They are throttled in favor of real accounts,
+//     but never cause a real account to be throttled: otherwise a health check would count as a second tenant.
 //   - At most [MaxBuffered] calls of an account's root, and as many of its other principals, build a response or
 //     hold a large one in memory at once. Responses that escaping can inflate also share [MaxResponseBytes].
 //   - A call that is subject to none of these limits allocates nothing, and writes no memory that other calls share.

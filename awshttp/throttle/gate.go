@@ -19,16 +19,17 @@ const Anonymous = ""
 const (
 	// interval is the time between two adjustments of the concurrency slots.
 	interval = 50 * time.Millisecond
-	// memory is the number of intervals for which a call makes its account a competitor, and for which slot limits stay
-	// in effect after the last call has waited.
+	// memory is the number of intervals for which an account counts as active after a call, and for which slot limits
+	// stay in effect after the last call has waited.
 	memory = int64(5 * time.Second / interval)
 	// extraTurns is the number of extra slots for an account whose demand is less than a quarter of the busiest
 	// account's.
 	extraTurns = 8
 	// outsideTurn is about how long the server works on a call outside of its slot: on the socket, the header and the
-	// signature. Without it, a flood of the cheapest calls would seem to ask for little.
+	// signature. Without it, a flood of the cheapest calls would appear to be little demand.
 	outsideTurn = 100 * time.Microsecond
-	// endless is a number of slots that is never used up. Unlike no limit, it has the account's demand measured.
+	// endless is a slot count that is never reached. Unlike 0, which disables the semaphore, it still measures the
+	// account's demand.
 	endless = math.MaxInt32
 )
 
@@ -49,7 +50,7 @@ type Config struct {
 	Load func() float64
 }
 
-// Counts are the metrics of a Gate for metrics. They name no account.
+// Counts holds a Gate's metrics, aggregated over all accounts.
 type Counts struct {
 	Delayed            atomic.Int64 // calls that have waited before they began or were refused
 	RefusedRate        atomic.Int64 // by Limits.Rate
@@ -198,11 +199,11 @@ func (g *Gate) adjust() bool {
 	return len(g.active) > 0
 }
 
-// nextTurns returns how many calls of a busy account the server works on at once in the next interval, or 0 for all.
+// nextTurns returns the number of concurrency slots per busy account for the next interval, or 0 for no limit.
 func (g *Gate) nextTurns(now int64, waited bool) int64 {
 	load, turns := g.cfg.Load(), g.Counts.Turns.Load()
 	if g.measured != now-1 {
-		load = 0 // it is the mean of a longer time
+		load = 0 // ignore a sample that spans more than one interval
 	}
 	g.measured = now
 	if load >= 1 || waited {

@@ -11,10 +11,10 @@ import (
 const (
 	// saturatedUse is the CPU utilization at which the process counts as saturated.
 	saturatedUse = 0.8
-	// sampledGoroutines is the number of scheduling decisions of which the Go runtime times one.
+	// sampledGoroutines is the Go runtime's sampling rate for scheduling latency: it times one event in this many.
 	sampledGoroutines = 8
-	// spareThreads is how many more threads than processors may run goroutines while accounts compete. With 1, the
-	// p99 of a modest account beside a flood was a sixth higher, and with 0 twice as high.
+	// spareThreads is added to GOMAXPROCS while accounts compete. With 1, a light account's p99 latency during
+	// another's flood was a sixth higher, and with 0 twice as high.
 	spareThreads = 2
 )
 
@@ -55,14 +55,14 @@ func (p *processors) load() float64 {
 		p.queued = queued
 	}
 	p.at, p.busy, p.ready = now, busy, ready
-	// A single interval has too few timed decisions, and often none of a long wait.
+	// Use a moving average, because one interval has too few samples and often misses the long waits.
 	p.queued += (queued - p.queued) / 8
 	return max(used/saturatedUse, min(p.queued, 2))
 }
 
 // keepSpare raises GOMAXPROCS by spareThreads, or lowers it again. While all threads are busy, as with a long call
 // beside the garbage collector, the Go runtime looks for new requests only every 10 ms. A spare thread waits for them,
-// and the kernel runs a thread that has slept before the busy ones.
+// and the kernel favors a waking thread over busy ones.
 func (p *processors) keepSpare(keep bool) {
 	switch {
 	case keep == p.raised:

@@ -2,9 +2,9 @@ package throttle
 
 import "sync"
 
-// Pool is a resource of which no user, such as an address or an account, may hold more than it leaves free. So a
-// single user can hold half of the total, and no user can keep the others out. The zero User has no limit of its own.
-// A Pool is safe for concurrent use.
+// Pool shares a limited resource among users, such as addresses or accounts. No user may hold more units than remain
+// free. So a single user can hold half of the total, and no user can keep the others out. The zero User has no limit of
+// its own. A Pool is safe for concurrent use.
 type Pool[User comparable] struct {
 	total int64
 

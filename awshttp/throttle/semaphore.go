@@ -18,7 +18,7 @@ type semaphore struct {
 	used    use
 }
 
-// use describes how much a semaphore was asked for.
+// use measures the demand on a semaphore.
 type use struct {
 	calls  int
 	time   time.Duration // total time that all callers together have waited and held the semaphore
@@ -30,7 +30,7 @@ func (s *semaphore) acquire(timeout time.Duration) (admitted, waited bool) {
 	s.mu.Lock()
 	s.advance()
 	s.used.calls++
-	if s.free() { // then nobody waits
+	if s.free() { // a free slot implies that there are no waiters
 		s.held++
 		s.mu.Unlock()
 		return true, false
@@ -97,7 +97,7 @@ func (s *semaphore) admit() {
 	}
 }
 
-// advance must precede each change of the number of callers.
+// advance adds the callers' elapsed time to used.time. Call it before each change in the number of callers.
 func (s *semaphore) advance() {
 	now := time.Now()
 	if callers := s.held + int64(s.waiters.Len()); callers > 0 {

@@ -140,7 +140,7 @@ func (r *response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return &r.socket, bufio.NewReadWriter(bufio.NewReader(&r.socket), bufio.NewWriter(&r.socket)), nil
 }
 
-// socket is the client's connection from Start on.
+// socket wraps the client's connection, which is nil until Start.
 type socket struct{ net.Conn }
 
 // Close is also called by the library's finalizer, for a request that got an ordinary response.

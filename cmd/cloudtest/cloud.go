@@ -83,7 +83,8 @@ func startProcessGoroutines() {
 	signal.Stop(signals)
 }
 
-// tempDir prefers a RAM disk: no test here can cut the power, so waiting for fsync would check nothing.
+// tempDir returns a temporary directory, on a RAM disk if possible. These tests cannot simulate power loss, so waiting
+// for fsync would gain nothing.
 func tempDir(t *testing.T) string {
 	const ramDisk, needed = "/dev/shm", 4 << 30
 	var fs syscall.Statfs_t
@@ -110,7 +111,7 @@ func (c *Cloud) close() {
 		}
 	}
 	c.Network.Close()
-	time.Sleep(time.Minute) // some goroutines of libraries notice only after a sleep that they were stopped
+	time.Sleep(time.Minute) // some library goroutines notice shutdown only when they wake up
 	if line := c.log.firstPanic(); line != "" {
 		c.t.Errorf("a server has panicked: %s", line)
 	}

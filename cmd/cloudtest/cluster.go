@@ -50,7 +50,7 @@ func (n *Node) AwaitCluster(ok func(harness.Cluster) bool) error {
 		if err == nil && ok(status) {
 			return nil
 		}
-		time.Sleep(2 * time.Second) // asking costs more than waiting
+		time.Sleep(2 * time.Second) // polling costs CPU time, but virtual sleep is cheap
 		return fmt.Errorf("%s still reports %+v (error: %v)", n.Name, status, err)
 	})
 }

@@ -35,7 +35,7 @@ func (n *Node) serveAudit(m peer.Method, serve func(ctx context.Context, request
 	})
 }
 
-// AskAudits implements audit.Nodes. It asks no node before the cluster has its third version.
+// AskAudits implements audit.Nodes. It queries the audit logs of all other storage nodes.
 func (n *Node) AskAudits(ctx context.Context, request []byte, accept func(response []byte) error) (missing int) {
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
@@ -81,8 +81,9 @@ func (n *Node) CallAudit(ctx context.Context, node string, request []byte) ([]by
 	return n.Peer().Call(ctx, node, methodAuditCopy, request)
 }
 
-// AuditHolders implements audit.Cluster. Active nodes come first, and among them those of other zones. Each node begins
-// with its successor in the roster, so that the copies are spread.
+// AuditHolders implements audit.Cluster. It returns the nodes that may hold a copy of this node's audit log, in order
+// of preference: active nodes in other zones, active nodes in this zone, then draining nodes. Each node begins with its
+// successor in the roster, so that the copies are spread.
 func (n *Node) AuditHolders() (ids []string) {
 	p := n.Peer()
 	if p == nil {

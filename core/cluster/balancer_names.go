@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// balancerNameCall returns the addresses of the load balancer with a DNS name. The request is the zone of the client,
-// a space, and the name.
+// balancerNameCall returns the RPC that resolves a load balancer's DNS name. The request is the client's zone, a space,
+// and the name.
 func balancerNameCall() peer.Endpoint[string, []netip.Addr] {
 	return peer.Endpoint[string, []netip.Addr]{Method: 27, Callers: peer.AllNodes,
 		Rule: peer.Rule{Name: "load balancer name", MaxRequest: 2 << 10, Rate: 1000, Parallel: 8}}
@@ -54,7 +54,8 @@ func (n *Node) ResolveBalancer(ctx context.Context, name, zone string, mayAsk fu
 	})
 }
 
-// nameCache holds only names that exist, so that invented names displace nothing. The zero value is empty.
+// nameCache caches load balancer addresses. It stores only names that exist, so that lookups of made-up names evict
+// nothing. The zero value is empty.
 type nameCache struct {
 	mu    sync.Mutex
 	names map[string]cachedName
@@ -70,7 +71,7 @@ func (c *nameCache) resolve(name string, mayAsk func() bool, ask func() ([]netip
 	last, known := c.names[name]
 	// lookups of made-up names must not block refreshing known ones
 	due := time.Since(last.asked) >= nameLifetime && (known || mayAsk())
-	if due && known { // other callers do not wait for the response
+	if due && known { // concurrent callers use the cached addresses during the refresh
 		c.names[name] = cachedName{last.addrs, time.Now()}
 	}
 	c.mu.Unlock()
@@ -96,7 +97,7 @@ func (c *nameCache) put(name string, addrs []netip.Addr) {
 	if c.names == nil {
 		c.names = map[string]cachedName{}
 	}
-	for other := range c.names { // in random order
+	for other := range c.names { // evict random entries
 		if len(c.names) < maxCachedNames {
 			break
 		}

@@ -9,7 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// catchUpCall returns once the called node's copy of the control shard has all commits before the call.
+// catchUpCall returns the RPC that waits until the called node's copy of the control shard has applied all earlier
+// commits.
 func catchUpCall() peer.Endpoint[struct{}, struct{}] {
 	return peer.Endpoint[struct{}, struct{}]{Method: 53, Rule: peer.Rule{Name: "catch up", MaxRequest: 64}}
 }
@@ -23,8 +24,8 @@ func (n *Node) ServeCatchUp(catchUp func(context.Context) error) {
 	})
 }
 
-// AwaitCopies returns nil once other nodes have all commits of the control shard before the call: the storage nodes,
-// and the compute-only nodes that concerned selects. It omits the nodes that are down.
+// AwaitCopies waits until other nodes have applied all earlier commits to the control shard. It waits for all storage
+// nodes, and for the compute-only nodes for which concerned returns true. Nodes that are down are skipped.
 func (n *Node) AwaitCopies(ctx context.Context, concerned func(host string) (bool, error)) error {
 	p := n.Peer()
 	if p == nil {

@@ -20,8 +20,9 @@ import (
 )
 
 // ChangeNode drains, removes, promotes or cordons a node, or only plans the change. The change takes effect with one
-// commit of the roster and the ring, which fails if either has changed since the checks. So of two changes at the same
-// time, one is checked against the result of the other. The coordinator and the shard leaders then carry it out.
+// commit of the roster (the member list) and the ring (the data placement map), which fails if either has changed since
+// the checks. So of two changes at the same time, one is checked against the result of the other. The coordinator and
+// the shard leaders then carry it out.
 func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) {
 	if err := s.node.RequireStore("change the cluster"); err != nil {
 		return p, err
@@ -111,7 +112,8 @@ func (s *Service) checkRemaining(r *membership.Roster, m membership.NodeInfo, to
 				"see aureole cluster status", need, m.Name, working)
 		}
 	case to == membership.Removed:
-		// A removed node is refused at once, but keeps its votes until a majority of the others has taken them away.
+		// Peers reject a removed node immediately, but it remains a Raft voter until a majority of the others commits
+		// its removal.
 		for i, shard := range s.store.Engine().Status() {
 			left := slices.DeleteFunc(slices.Clone(shard.Voters), func(id string) bool {
 				return r.Find(id) == nil || !s.node.Peer().Up(id)
@@ -138,7 +140,7 @@ func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to mem
 		return refuse("is the node that runs this command; run the command on another node")
 	case c.Force && up:
 		return refuse("still responds; drain it, or stop it before you use --force")
-	case c.Force: // a removed node is refused, so a shard that needs its vote would never have a leader again
+	case c.Force: // peers reject a removed node, so a shard that needs its Raft vote could never elect a leader again
 		if err := s.node.Peer().Check(ctx); err != nil {
 			return refuse(fmt.Sprintf("may be needed for a majority; "+
 				"start the other nodes that are unreachable first: %v", err))
@@ -266,7 +268,7 @@ func ringChange(nodeID string, to membership.State) func(*ring.Builder) error {
 	}
 }
 
-// RingError adds a kind to errors of the storage, which determines the HTTP status.
+// RingError wraps a storage error with an errs.Kind, which determines the HTTP status.
 func RingError(err error) error {
 	kind := errs.Internal
 	switch {

@@ -17,12 +17,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// A restricted node cannot verify signatures, because it has no secrets. So it passes each connection of a client to a
-// storage node, together with the client's address and its version of TLS.
+// A restricted (compute-only) node holds no secrets, so it cannot verify request signatures. It therefore proxies each
+// client connection to a storage node, along with the client's address and TLS version.
 
-// methodClient begins with the name of an Endpoint, the client's address, and its version of TLS and cipher suite (0
-// without TLS). For an iam.VPCClient, its other fields follow; VPC endpoints exist only once all nodes read them.
-// After an empty frame in response, the connection carries the client's bytes.
+// methodClient is the RPC that proxies a client connection. The request holds the Endpoint's name, the client's
+// address, and its TLS version and cipher suite (0 without TLS). For an iam.VPCClient, the remaining fields follow; VPC
+// endpoints can exist only once all nodes understand them. After an empty response frame, the connection carries the
+// client's bytes.
 const methodClient peer.Method = 22
 
 const (
@@ -46,16 +47,18 @@ type Clients struct {
 	Name     string // name of the endpoint; the same on all nodes
 	Listener net.Listener
 	TLS      *tls.Config // nil for plain HTTP
-	// Additional indicates that another call of ServeClients has the same Name, and takes the clients of other nodes.
+	// Additional marks a second listener for the same Name. The other ServeClients call handles the connections that
+	// other nodes proxy.
 	Additional bool
-	// RunsGuest reports whether a node has the guest that it passes to this node. If nil, no node may pass an
+	// RunsGuest reports whether a node really runs the guest whose connection it proxies. If nil, no node may pass an
 	// iam.VPCClient that has a VPC endpoint.
 	RunsGuest func(ctx context.Context, node string, guest *iam.VPCClient) bool
 
-	// Believes reports whether the address is credible that a node names for a client. guest may be nil. If Believes is
-	// nil, only a node on this machine is believed, and only for clients on this machine.
+	// Believes reports whether to trust the client address that a proxying node claims. guest may be nil. If Believes
+	// is nil, only a node on this machine is trusted, and only for clients on this machine.
 	Believes func(ctx context.Context, node peer.Caller, guest *iam.VPCClient) bool
-	// A restricted node limits the connections that it passes with Limit, and sends Refusal if no node takes one.
+	// A restricted node limits its proxied connections with Limit, and sends Refusal to a client that no storage node
+	// accepts.
 	Limit   func(net.Listener) net.Listener
 	Refusal []byte
 }
@@ -152,7 +155,7 @@ func (l *passingListener) refuse(client net.Conn) {
 	_, _ = io.Copy(io.Discard, client)
 }
 
-// open returns a call whose node has taken the client, or nil.
+// open returns a proxy stream to the first storage node that accepts the client, or nil.
 func (l *passingListener) open(client net.Addr, state *tls.ConnectionState) *peer.Conn {
 	request := peer.Message{}.Bytes([]byte(l.clients.Name)).Bytes([]byte(client.String())).
 		Uint(uint64(state.Version), uint64(state.CipherSuite))
@@ -204,7 +207,7 @@ func (l *passedListener) Accept() (net.Conn, error) {
 func (l *passedListener) Close() error   { l.stop(); return nil }
 func (l *passedListener) Addr() net.Addr { return l.addr }
 
-// passedConn is the connection of a client of another node.
+// passedConn is a client connection that another node proxies to this one.
 type passedConn struct {
 	peer.Stream
 	client net.Addr
@@ -222,14 +225,16 @@ func (c *passedConn) Close() error {
 	return c.Stream.Close()
 }
 
-// standInAddress returns the address of those clients of a node whose own addresses are not credible. It is in
-// 240.0.0.0/5, which is reserved. The node's own address would make outside clients appear to be on the operator's
-// network.
+// standInAddress returns the source address to use when a proxying node's claim about a client's address is not
+// trusted. It is in 240.0.0.0/5, which is reserved. The node's own address would make outside clients appear to be on
+// the operator's network.
 func standInAddress(node string) netip.Addr {
 	sum := sha256.Sum256([]byte(node))
 	return netip.AddrFrom4([4]byte{240 | sum[0]&7, sum[1], sum[2], sum[3]})
 }
 
+// serveClient handles methodClient. It checks the proxying node's claims about the client, and hands the connection to
+// the endpoint's HTTP server.
 func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
 	d := peer.Decoder{Rest: request}
 	found, ok := n.passed.Load(string(d.Bytes()))

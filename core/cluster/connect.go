@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Both methods begin with a connectRequest, and the first frame in response is a refusal, or empty. Compute-only nodes
-// serve them but may not call them, so one host cannot reach the guests of another.
+// RPCs for EC2 Instance Connect. Each request is a connectRequest, and the first response frame is a refusal, or empty
+// on success. Compute-only nodes serve them but may not call them, so one host cannot reach the guests of another.
 const (
 	methodConnect peer.Method = 40 // after an empty frame, the connection carries the guest's bytes
 	methodAddKey  peer.Method = 41
@@ -104,7 +104,7 @@ func (h HostCalls) callHost(ctx context.Context, m peer.Method, r connectRequest
 	return nil, errs.New(refused.Kind, refused.Reason, "%s", refused.Message)
 }
 
-// refuse returns the response of a handler for an error of the agent, which may be nil.
+// refuse converts a host agent's error, which may be nil, into an RPC handler's result.
 func refuse(err error) ([]byte, error) {
 	if e, ok := errors.AsType[*errs.E](err); ok {
 		return json.Marshal(refusal{e.Kind, e.Reason, e.Msg})

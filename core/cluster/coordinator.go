@@ -18,8 +18,8 @@ import (
 const (
 	// pollInterval is how often the coordinator checks the roster and polls the nodes for their reports.
 	pollInterval = time.Second
-	// computeOnlyRounds is the number of polls after which the coordinator asks the compute-only nodes too,
-	// except the restricted ones, which write no blobs.
+	// computeOnlyRounds is how often, in polls, the coordinator also polls the compute-only nodes. Restricted nodes
+	// write no blobs and are never polled.
 	computeOnlyRounds = 5
 	// repairPause is the minimum time between two passes of the replicator that are triggered only by failed repairs.
 	repairPause = 5 * time.Second
@@ -28,8 +28,8 @@ const (
 	firstComparison, comparisonInterval = time.Hour, 24 * time.Hour
 )
 
-// coordinate runs the coordinator's jobs until ctx is done. A node starts without state each time it becomes the
-// coordinator.
+// coordinate runs the coordinator's jobs until ctx is done. The coordinator is the control shard's leader. A node
+// starts without state each time it becomes the coordinator.
 func (s *Service) coordinate(ctx context.Context) {
 	defer s.counted.Store(nil)
 	var jobs sync.WaitGroup
@@ -64,7 +64,8 @@ func (s *Service) coordinate(ctx context.Context) {
 	}
 }
 
-// withoutWorkingHosts returns the nodes whose changes may give applyRoster work.
+// withoutWorkingHosts returns the nodes that matter to applyRoster: storage nodes, and compute-only nodes that are
+// draining or removed.
 func withoutWorkingHosts(r *membership.Roster) (all []membership.NodeInfo) {
 	for _, m := range r.Nodes {
 		if !m.ComputeOnly || m.State == membership.Draining || m.State == membership.Removed {
@@ -93,8 +94,8 @@ func (s *Service) applyRoster(ctx context.Context) error {
 	return err
 }
 
-// followInRing drains or removes the devices of a node, unless the state of the node has changed meanwhile. There are
-// such devices only if a node of the first version has changed the roster, or if a device was added or activated since.
+// followInRing drains or removes the devices of a node, unless the state of the node has changed meanwhile. This is
+// needed only if a node running cluster version 1 changed the roster, or if a device was added or activated since.
 func (s *Service) followInRing(ctx context.Context, m membership.NodeInfo) error {
 	if !slices.ContainsFunc(s.ring.Ring().All(), func(d ring.Device) bool { return d.Node == m.ID }) {
 		return nil

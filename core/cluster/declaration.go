@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
-// Declaration declares the rows that the packages of storage keep in the control shard. Package storage/cluster says
-// itself which of its rows reach hosts.
+// Declaration declares the control shard rows that belong to the storage packages. Package storage/cluster decides
+// separately which of its rows are replicated to hosts.
 func Declaration() table.Declaration {
 	prefixes := []string{cluster.RowPrefix, repair.RingRow, repair.HeldOrphansPrefix, clock.RowPrefix, datadir.AgeRow}
 	return table.Declaration{

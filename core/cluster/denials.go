@@ -14,7 +14,7 @@ func (n *Node) ServeDenials(serve func(ctx context.Context, request []byte) ([]b
 }
 
 // AskDenials asks the other nodes why they have denied a request, and calls accept with one response at a time. It
-// returns how many nodes have not responded. It does nothing below cluster version 5.
+// returns how many nodes have not responded.
 func (n *Node) AskDenials(ctx context.Context, request []byte, accept func(response []byte) error) (missing int) {
 	ctx, cancel := context.WithTimeout(ctx, denialTimeout)
 	defer cancel()

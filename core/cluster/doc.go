@@ -1,6 +1,6 @@
 // Package cluster operates a cluster: it lets a server join one, plans and performs changes of its nodes, reports their
-// state, and carries calls to the host of an instance. Package storage/cluster below it keeps the roster and the
-// metadata store.
+// state, and carries calls to the host of an instance. Package storage/cluster below it keeps the roster (the member
+// list) and the metadata store.
 //
 //	Node         this server's membership: its role, its listener for other nodes, and its connection to them
 //	Service      the operator's commands (status, drain, remove, promote, cordon) and the reports of the nodes
@@ -14,7 +14,7 @@
 //   - An empty directory with the settings of a node creates no region unless datadir.Init was called for it.
 //   - A change of a node is decided by one commit of the roster and the ring. If the server that took the command dies
 //     after it, the coordinator drains or removes the node's host.
-//   - Without force, a node is removed only when it has no votes, blobs, instances or volumes left.
+//   - Without force, a node is removed only when it has no Raft votes, blobs, instances or volumes left.
 //   - The status needs no majority. A compute-only node gets it from a storage node, and changes nothing.
 //
 // The JSON names and method numbers in this package are part of the wire format between nodes of different versions.

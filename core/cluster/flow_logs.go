@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Serves reports whether a compute-only node works for an account.
+// Serves reports whether a compute-only node runs workloads for an account.
 type Serves func(ctx context.Context, node, account string) (bool, error)
 
 // logFile is a flowlog.File whose body is the payload.
@@ -17,14 +17,15 @@ type logFile struct {
 	peer.Payload
 }
 
-// logCall delivers a file of a flow log or of an access log. It returns whether the bucket has taken the file.
+// logCall returns the RPC that delivers a flow log or access log file. Its response says whether the file was stored in
+// the bucket.
 func logCall() peer.Endpoint[logFile, bool] {
 	return peer.Endpoint[logFile, bool]{Method: 23, Callers: peer.AllNodes,
 		Rule: peer.Rule{Name: "log", MaxRequest: 8 << 20, Rate: 200, Parallel: 2}}
 }
 
-// DeliverFlowLogs returns how this node delivers the files of flow logs. A compute-only node cannot use the KMS key of
-// a bucket, so it passes its files to a storage node. Every other node calls local.
+// DeliverFlowLogs returns this node's function for delivering flow log files. A compute-only node cannot use the KMS
+// key of a bucket, so it passes its files to a storage node. Every other node calls local.
 func (n *Node) DeliverFlowLogs(local flowlog.Deliver) flowlog.Deliver {
 	if n.computeOnly {
 		return n.passFlowLog

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// statusTimeout bounds the status for a compute-only node.
+// statusTimeout limits how long a storage node spends on a compute-only node's status request.
 const statusTimeout = time.Minute
 
 func statusCall() peer.Endpoint[struct{}, Status] {
@@ -16,7 +16,8 @@ func statusCall() peer.Endpoint[struct{}, Status] {
 		Rule: peer.Rule{Name: "status", MaxRequest: 16, Rate: 10, Parallel: 1}}
 }
 
-// serveStatus returns the status without the instances of other hosts, and without the problems of any instance.
+// serveStatus returns the cluster status to a compute-only node. It omits other hosts' instances and all instance
+// problems.
 func (s *Service) serveStatus(ctx context.Context, from peer.Caller, _ *struct{}) (Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()

@@ -12,9 +12,10 @@ import (
 // ErrNotInitialized means that an empty data directory may belong to a node which has lost its disk.
 var ErrNotInitialized = errors.New("the data directory is empty")
 
-// checkFounding keeps a node that has lost its directory from starting as a second, empty region under the address and
-// the keys of the first. No setting can permit that start, because settings outlive the directory: the permission is in
-// the directory itself.
+// checkFounding decides whether an empty data directory may bootstrap a new region. A cluster node that has lost its
+// directory must not start a second, empty region with the first one's address and keys. The override is a marker in
+// the directory, written by "aureole cluster init". It cannot be a setting, because settings survive the loss of the
+// directory.
 func (n *Node) checkFounding(ctx context.Context) error {
 	dir, sign := n.cfg.Dir, "this server is configured as a cluster node"
 	if dir.Used() || dir.Initialized() {
@@ -36,19 +37,21 @@ func (n *Node) hasNodeSettings() bool {
 	return n.cfg.Address != "" || n.cfg.Name != "" || n.cfg.Zone != ""
 }
 
-// mayFoundAgain reports whether a start with the same settings on an empty directory may succeed as a new region.
+// mayFoundAgain reports whether this node could bootstrap a new region if it restarted with the same settings and an
+// empty data directory.
 func (n *Node) mayFoundAgain() bool {
 	return !n.hasNodeSettings() && n.cfg.Token == "" && !n.cfg.ComputeOnly
 }
 
-// awaitCaller listens for three election timeouts where a node without settings would.
+// awaitCaller detects whether this machine used to be a cluster node. It listens on the default cluster port for three
+// election timeouts, and returns the address of a peer that connects, or nil.
 //
-// Nodes ping each other twice in an election timeout. But the first ping after a response is skipped, and the second
-// fails on the old connection, so a node that has only just stopped gets no new connection for more than one timeout.
-// If its machine was unreachable, the caller's TCP also waits a second before it repeats a SYN.
+// One timeout is not enough. Nodes ping each other twice per election timeout. But the first ping after a response is
+// skipped, and the second fails on the old connection, so a node that has only just stopped gets no new connection for
+// more than one timeout. If its machine was unreachable, the caller's TCP also waits a second before it repeats a SYN.
 func (n *Node) awaitCaller(ctx context.Context) net.Addr {
 	if n.cfg.EndpointIP.IsLoopback() {
-		return nil // a server for this machine only starts without the delay
+		return nil // skip the delay for a loopback-only server
 	}
 	l, err := n.cfg.Network.Listen(ctx, "tcp", net.JoinHostPort(n.cfg.EndpointIP.String(), defaultPort))
 	if err != nil {

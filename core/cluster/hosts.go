@@ -25,10 +25,11 @@ func (s *Service) RemoveFormerHosts(ctx context.Context) error {
 	return err
 }
 
-// maxDetailed is the most hosts whose instances and volumes a status reads.
+// maxDetailed is the maximum number of hosts for which the status lists instances and volumes.
 const maxDetailed = 232
 
-// detailedHosts returns the ids of those hosts. In a larger region, they are only hosts that need attention.
+// detailedHosts returns the IDs of the hosts to show in detail: all of them or, if there are more than maxDetailed,
+// only those that need attention.
 func detailedHosts(hosts []records.HostUsage) []string {
 	var draining, unusual, others []string
 	for n := range hosts {
@@ -121,7 +122,7 @@ func (s *Service) hostLoad(ctx context.Context, nodeID string) (instances, volum
 	return len(h.Instances), h.Volumes, err
 }
 
-// changeHostOnly changes a node's role as a host, and leaves its votes and blobs unchanged.
+// changeHostOnly changes a node's role as a host, and leaves its Raft votes and blobs unchanged.
 func (s *Service) changeHostOnly(ctx context.Context, c Change) (p Plan, err error) {
 	roster, err := membership.ReadRoster(ctx, s.store)
 	if err != nil {

@@ -47,7 +47,7 @@ func (n *Node) openKeyring(store *datadir.Store) (err error) {
 	return err
 }
 
-// Secrets returns the client by which a restricted node gets the secrets of its instances.
+// Secrets returns the client by which a restricted (compute-only) node gets the secrets of its instances.
 func (n *Node) Secrets() hostsecrets.Client {
 	return hostsecrets.Client{Call: func(ctx context.Context, m peer.Method, request []byte) ([]byte, error) {
 		return n.Peer().CallStoring(ctx, m, request)

@@ -23,13 +23,16 @@ var (
 )
 
 const (
-	// spoolTimeout limits a call. After a failure, this node does the other node's work itself for as long.
+	// spoolTimeout limits an RPC. After a failed RPC, this node stops forwarding to that peer for the same duration and
+	// handles the requests itself.
 	spoolTimeout = 5 * time.Second
-	// maxWakes limits the queues of which a node has yet to be told. Long polls also look by themselves.
+	// maxWakes limits the pending queue wake-ups per peer. Dropping one is safe, because long polls also recheck on
+	// their own.
 	maxWakes = 10_000
 )
 
-// spoolPeers implements spool.Peers. The worker of a shard serves the spools in that shard.
+// spoolPeers implements spool.Peers. A spool stores a queue's messages. Requests for it are forwarded to the node
+// assigned to its shard.
 type spoolPeers struct {
 	node   *Node
 	store  *membership.Store
@@ -116,6 +119,6 @@ func (s *spoolPeers) wake(ctx context.Context, node string) (controller.Result, 
 	ctx, cancel := context.WithTimeout(ctx, spoolTimeout)
 	defer cancel()
 	_, err := wakeCall.Call(ctx, s.node.Peer().To(node), &arns)
-	controller.Sleep(ctx, 5*time.Millisecond) // the commits of a busy queue share the next call
+	controller.Sleep(ctx, 5*time.Millisecond) // batch a busy queue's wake-ups into the next call
 	return controller.Result{}, err
 }

@@ -25,8 +25,9 @@ const methodMetrics peer.Method = 70
 // A report that has waited for reportWait is refused, and its host sends it again after a minute.
 const maxReports, reportWait = 16, 15 * time.Second
 
-// A listing, which a host sends for each new source of metrics, costs about 80 µs. So a node accepts listingRate
-// listings per second per core, which is a fifth of its time. A report with at most fewListings is not throttled.
+// A listing is the index entry that a host sends for each new metric source. Storing one costs about 80 µs. So a node
+// accepts listingRate listings per second per core, which is a fifth of its time. A report with at most fewListings is
+// not throttled.
 const listingRate, fewListings = 2500, 16
 
 // paceListings waits until the listings of a report may be stored, or fails at once if that would be after the
@@ -38,9 +39,9 @@ func paceListings(ctx context.Context, pace *rate.Limiter, report []byte) error 
 	return nil
 }
 
-// ForwardMetrics returns how this node delivers its metrics. A compute-only node passes them to a storage node. Every
-// other node calls local, also for the reports of compute-only nodes. Of these, it drops the listings of the accounts
-// that the node does not serve. Readers find no values without a listing.
+// ForwardMetrics returns this node's function for delivering metrics. A compute-only node forwards its reports to a
+// storage node. A storage node calls local for both its own and forwarded reports. From a forwarded report it drops the
+// listings of accounts that the sender does not serve, which makes their values invisible to readers.
 func (n *Node) ForwardMetrics(local metric.Deliver, serves Serves) metric.Deliver {
 	if n.computeOnly {
 		return n.passMetrics
@@ -48,7 +49,7 @@ func (n *Node) ForwardMetrics(local metric.Deliver, serves Serves) metric.Delive
 	turns := semaphore.NewWeighted(maxReports)
 	pace := rate.NewLimiter(rate.Limit(listingRate*runtime.GOMAXPROCS(0)), listingRate)
 	n.OnConnect(func(p *membership.Node) {
-		// No peer.Endpoint, because the pace comes before the decoding.
+		// Use a raw handler instead of a peer.Endpoint, so that throttling happens before decoding.
 		rule := peer.Rule{Name: "metrics", MaxRequest: 2 << 20, Rate: 8, Parallel: 1}
 		p.HandleRestricted(methodMetrics, rule,
 			func(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
@@ -90,7 +91,8 @@ func dropForeign(ctx context.Context, node string, r *metric.Report, serves Serv
 	})
 	for i := range r.Usage {
 		r.Usage[i].Counts = slices.DeleteFunc(r.Usage[i].Counts, func(a meter.Amount) bool {
-			measured := a.Resource.Service == "ec2" || a.Resource.Service == "elasticloadbalancing" // by hosts
+			// The services that hosts meter.
+			measured := a.Resource.Service == "ec2" || a.Resource.Service == "elasticloadbalancing"
 			return !measured || foreign(a.Resource.Account)
 		})
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/cluster/health"
 )
 
-// Monitor observes a server and its cluster for package health, from the beginning of the start on. It sees each part
-// as soon as it is told of it. All methods are safe for concurrent use.
+// Monitor collects observations of a server and its cluster for package health. It works throughout startup, and
+// includes each component once that is registered. All methods are safe for concurrent use.
 type Monitor struct {
 	// Process returns the state of the server. It must be set before the first call of a method.
 	Process func() health.Process
@@ -32,8 +32,8 @@ type Monitor struct {
 // WatchNode lets the monitor see which nodes a starting server waits for.
 func (m *Monitor) WatchNode(n *Node) { m.node.Store(n) }
 
-// Readiness returns a verdict that asks no node for a report, and so promises nothing about further failures. It takes
-// less than a second, or ReadTimeout if a disk hangs.
+// Readiness returns a quick health verdict. It does not ask other nodes for reports, so it does not say how many more
+// failures the cluster can tolerate. It takes less than a second, or ReadTimeout if a disk hangs.
 func (m *Monitor) Readiness(ctx context.Context) health.Verdict {
 	o, _ := m.observe(ctx, false)
 	return health.Assess(o)
@@ -49,8 +49,8 @@ func (m *Monitor) Survey(ctx context.Context) health.Verdict {
 // briefly is how long Explain waits for checks that do not affect readiness. Probes often have a timeout of a second.
 const briefly = 150 * time.Millisecond
 
-// Explain returns the reasons of Readiness. limits has the other problems, with those that the other nodes report
-// within a moment.
+// Explain returns the reasons why the server is not ready, if any. limits lists the problems that do not affect
+// readiness, including those that other nodes report in time.
 func (m *Monitor) Explain(ctx context.Context) (reasons, limits []string) {
 	o, _ := m.observe(ctx, false)
 	if reasons, limits = health.Assess(o).Messages(); len(reasons) > 0 || m.service.Load() == nil {
@@ -98,7 +98,7 @@ func (m *Monitor) observe(ctx context.Context, survey bool) (health.Observation,
 	if n := m.node.Load(); survey && n != nil {
 		overdue, timeout = &m.overdue.survey, timeout+4*n.cfg.ElectionTimeout
 	}
-	var reports map[string]report // may be read only if the call has ended
+	var reports map[string]report // safe to read only if Within did not time out
 	o, err := Within(ctx, overdue, timeout, func(ctx context.Context) (o health.Observation, _ error) {
 		o, reports = m.examine(ctx, survey)
 		return o, nil
@@ -112,7 +112,7 @@ func (m *Monitor) observe(ctx context.Context, survey bool) (health.Observation,
 	return o, reports
 }
 
-// examine is observe without a limit of time.
+// examine collects the observation for observe, which enforces the timeout.
 func (m *Monitor) examine(ctx context.Context, survey bool) (o health.Observation, reports map[string]report) {
 	o.Process = m.Process()
 	n, s := m.node.Load(), m.service.Load()
@@ -123,7 +123,7 @@ func (m *Monitor) examine(ctx context.Context, survey bool) (o health.Observatio
 	}
 	o.Self = n.ID()
 	var asking sync.WaitGroup
-	// A node that fetches its store again knows the roster, but has no engine yet.
+	// A node that is downloading the metadata store again knows the roster, but has no Raft engine yet.
 	if p := n.Peer(); p != nil && (s == nil || !s.store.Alone()) {
 		o.Roster, o.Removed = p.Roster(), p.Removed()
 		if o.HostsUnasked = o.Roster.Large(); o.HostsUnasked && !survey {

@@ -89,8 +89,9 @@ type Node struct {
 	balancerNames nameCache
 }
 
-// Join listens for other nodes if the server is a node already. If the server has a token instead, Join asks the
-// cluster to admit it and writes the cluster's secrets to the data directory. The caller must call CloseListener.
+// Join creates the Node, and listens for peers if the server is already a cluster member. If the server has a token
+// instead, Join asks the cluster to admit it and writes the cluster's secrets to the data directory. The caller must
+// call CloseListener.
 func Join(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	n, m := &Node{cfg: cfg, damaged: make(chan struct{})}, cfg.Dir.Membership()
 	if err := n.setRole(m); err != nil {
@@ -168,8 +169,9 @@ func (n *Node) self() membership.NodeInfo {
 	}
 }
 
-// readIdentity reads the key of this node, or creates it. A node must start on a full disk, even with a program that
-// is its first to need a key. The cluster version then waits until the node has been started with a key.
+// readIdentity loads or creates this node's key. It tolerates ENOSPC, because a node must start on a full disk even
+// after an upgrade to the first release that needs a key. The cluster version then cannot advance until the node
+// restarts with a key.
 func (n *Node) readIdentity() (err error) {
 	n.identity, err = n.cfg.Dir.Identity()
 	if errors.Is(err, syscall.ENOSPC) && n.cfg.Dir.Membership() != nil {
@@ -239,7 +241,7 @@ func (n *Node) OnConnect(f func(*membership.Node)) {
 	}
 }
 
-// Activate is the last step of startup. It tells the cluster that the node may vote from now on.
+// Activate is the last step of startup. It tells the cluster that the node may be a Raft voter from now on.
 func (n *Node) Activate(ctx context.Context) error {
 	if p := n.Peer(); p != nil {
 		return p.Activate(ctx)
@@ -394,7 +396,8 @@ func (n *Node) connect() (*membership.Node, error) {
 	return p, err
 }
 
-// markOriginal logs errors instead of returning them, because a node must start on a full disk.
+// markOriginal marks the data directory so that copies of it can be detected. It logs errors instead of returning them,
+// because a node must start on a full disk.
 func (n *Node) markOriginal() {
 	if err := n.cfg.Dir.MarkOriginal(); err != nil {
 		n.cfg.Logger.Warn("a copy of this data directory may be mistaken for the original", "err", err)

@@ -18,10 +18,10 @@ import (
 // Every node repairs its own partitions. The coordinator tells the nodes when to scan and when to yield, adds up their
 // results, and lets the ring advance to its next rebalancing step.
 
-// repairOrder is the body of the coordinator's request for a report.
+// repairOrder holds the repair instructions that the coordinator sends with each report request.
 type repairOrder struct {
 	Round int64 `json:"round,omitempty"` // a new value starts a pass of the replicator
-	Busy  bool  `json:"busy,omitempty"`  // some node serves clients
+	Busy  bool  `json:"busy,omitempty"`  // some node is serving clients, so repair should yield
 }
 
 func (s *Service) follow(o repairOrder) {
@@ -60,8 +60,8 @@ func sumPasses(reports map[string]report, rg *ring.Ring, use func(report) bool) 
 	return sum, sum.Partitions.Len() == rg.Partitions()
 }
 
-// coverAll starts another round if all passes have ended, and no node has taken some partitions for its own. That
-// happens if the nodes have disagreed for a moment about which devices work.
+// coverAll starts another repair round if all passes have finished but some partitions were checked by no node. That
+// happens when nodes briefly disagree about which devices work.
 func (m *replicaMonitor) coverAll(rg *ring.Ring) {
 	_, covered := sumPasses(m.latest, rg, func(report) bool { return true })
 	running := slices.ContainsFunc(m.storing(), func(id string) bool {
@@ -130,9 +130,10 @@ type Redundancy struct {
 	// if the data already uses that scheme.
 	Best   string `json:"best,omitempty"`
 	Paused bool   `json:"paused,omitempty"` // see ring.Ring.Paused
-	// Tolerates is the number of failure domains (nodes, or the disks of a single server) whose loss all data survives:
-	// the least of Store, Keys and Bodies. Bodies is -1 if some cannot be read. Both are missing until the blobs are
-	// counted after a change.
+	// Tolerates is the number of failure domains (nodes, or the disks of a single server) that can be lost without data
+	// loss. It is the minimum of the figures for the metadata store (Store), encryption keys (Keys) and object data
+	// (Bodies). Bodies is -1 if some object data is unreadable. After a change, Tolerates and Bodies are nil until the
+	// blobs have been recounted.
 	Tolerates *int  `json:"tolerates,omitempty"`
 	Bodies    *int  `json:"bodies,omitempty"`
 	Store     int   `json:"store"`

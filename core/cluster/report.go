@@ -83,8 +83,7 @@ func (s *Service) report() report {
 // NoteAuditDelivery records the result of this node's last audit log delivery, for its health report.
 func (s *Service) NoteAuditDelivery(err error) { s.auditDelivery.Store(&err) }
 
-// askable returns the nodes that one request may ask for their reports. In a large cluster, restricted nodes are
-// skipped.
+// askable returns the nodes to query for reports. In a large cluster, restricted (compute-only) nodes are skipped.
 func askable(r *membership.Roster) []membership.NodeInfo {
 	small := !r.Large()
 	return r.Excerpt(func(string) bool { return small }).Current()
@@ -107,8 +106,8 @@ func (s *Service) serveReport(_ context.Context, c *peer.Conn, request []byte) (
 	return json.Marshal(s.report())
 }
 
-// reports returns the reports of this node and of the other nodes that respond, by node id. Only the coordinator
-// gives an order.
+// reports returns the reports of this node and of the other nodes that respond, by node id. order is zero unless the
+// caller is the coordinator.
 func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo, order repairOrder) map[string]report {
 	s.follow(order)
 	request, _ := json.Marshal(order) // cannot fail
@@ -139,8 +138,8 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo, orde
 	return all
 }
 
-// blobsIn returns the counts of replicas for a ring version, or nil if there are none that still hold. Counts end with
-// the failure of a node that they include, also before the coordinator has noticed that failure.
+// blobsIn returns the replica counts for a ring version, or nil if there are no valid counts. Counts become invalid
+// once a node that they include stops responding, even before the coordinator notices.
 func blobsIn(reports map[string]report, version uint64) *health.Blobs {
 	silent := func(id string) bool { _, responds := reports[id]; return !responds }
 	for _, r := range reports {

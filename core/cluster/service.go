@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
-// Hosts is what the package needs of the records of hosts, instances and volumes.
+// Hosts provides access to the host, instance and volume records.
 type Hosts interface {
 	Hosts(ctx context.Context) ([]records.HostUsage, error)
 	InstancesOn(ctx context.Context, host string) ([]*records.Instance, error)
@@ -43,7 +43,7 @@ type Config struct {
 	Ring     *repair.Manager
 	Repairer Repairer
 	Hosts    Hosts
-	Monitor  *Monitor     // sees the service from Start on
+	Monitor  *Monitor     // observes the service once Start is called
 	Index    *index.Store // may be nil
 	// RevokeBlobLeases revokes the blob leases of a node that was removed.
 	RevokeBlobLeases func(ctx context.Context, node string) error
@@ -67,12 +67,13 @@ type Service struct {
 	hosts    Hosts
 	started  time.Time
 
-	// counted is set on the coordinator while no node needs another pass of the replicator.
+	// counted holds the cluster-wide replica counts. It is set only on the coordinator, while no node needs another
+	// repair pass.
 	counted         atomic.Pointer[counts]
 	round           atomic.Int64          // round number of the last repairOrder
 	differingShards atomic.Int64          // shards whose replicas differed at the last comparison
-	lostBodies      atomic.Int64          // at the last scrub
-	auditDelivery   atomic.Pointer[error] // the result of the last one
+	lostBodies      atomic.Int64          // objects whose data was missing at the last scrub
+	auditDelivery   atomic.Pointer[error] // result of the last audit log delivery
 
 	stop    context.CancelFunc
 	running sync.WaitGroup

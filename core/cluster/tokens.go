@@ -12,7 +12,7 @@ import (
 // AllTokens represents every token in RevokeTokens.
 const AllTokens = "all"
 
-// Tokens returns the tokens that have not expired, the oldest first.
+// Tokens returns the unexpired join tokens, oldest first.
 func (n *Node) Tokens(ctx context.Context) ([]membership.TokenInfo, error) {
 	r, err := membership.ReadRoster(ctx, n.store.KV)
 	if err != nil {

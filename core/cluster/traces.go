@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// traceTimeout limits the wait for the responses of all nodes. The other nodes fill their buffers while one hangs.
+// traceTimeout limits the wait for the responses of all nodes. It is short because, while one node hangs, the others'
+// trace buffers fill up.
 const traceTimeout = 2 * time.Second
 
 // Name returns the name of this node in its cluster, or "" for a single server.

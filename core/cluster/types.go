@@ -10,7 +10,7 @@ import (
 
 // Invitation is both the request and the response for creating a join token.
 type Invitation struct {
-	Valid   time.Duration `json:"valid"`             // in nanoseconds
+	Valid   time.Duration `json:"valid"`             // token lifetime, in nanoseconds
 	Address string        `json:"address,omitempty"` // where this server listens for nodes
 	Token   string        `json:"token,omitempty"`
 }
@@ -21,9 +21,9 @@ type Status struct {
 	Hosts        []HostStatus `json:"hosts,omitempty"`   // not known without a majority
 	Problem      string       `json:"problem,omitempty"` // why this node cannot serve requests
 	Tolerates    int          `json:"tolerates"`         // nodes that may fail now without stopping requests
-	Exposed      int          `json:"exposed"`           // partitions whose replicas the ring puts on one node
-	PendingVotes int          `json:"pendingVotes"`      // votes that are still to be added or removed
-	PendingMoves int          `json:"pendingMoves"`      // replicas of partitions that later steps of the ring move
+	Exposed      int          `json:"exposed"`           // partitions with all replicas on one node
+	PendingVotes int          `json:"pendingVotes"`      // Raft voters still to be added or removed
+	PendingMoves int          `json:"pendingMoves"`      // partition replicas still to be rebalanced
 	// replicas of blobs that are missing or misplaced; -1 if not known
 	PendingReplicas int64      `json:"pendingCopies"`
 	Redundancy      Redundancy `json:"redundancy,omitzero"` // missing if an older release responds
@@ -49,7 +49,7 @@ type NodeStatus struct {
 	Host        bool     `json:"host"`        // it runs instances
 	ComputeOnly bool     `json:"computeOnly"` // it stores no records and no blobs
 	Coordinator bool     `json:"coordinator"` // it runs the background work that only one node of the cluster does
-	Votes       int      `json:"votes"`       // number of shards
+	Votes       int      `json:"votes"`       // shards in which the node is a Raft voter
 	Leads       int      `json:"leads"`
 	Devices     []uint16 `json:"devices"`
 	Blobs       int64    `json:"blobs"`
@@ -76,8 +76,8 @@ type HostStatus struct {
 	NATGateways  int            `json:"natGateways"`
 	Balancers    int            `json:"loadBalancers"`
 	Instances    []HostInstance `json:"instances"`
-	// Brief indicates that the four fields above were not read, because the region is large, or that a compute-only
-	// node has asked.
+	// Brief means that the four fields above are omitted, because the region is large or the caller is a compute-only
+	// node.
 	Brief bool `json:"brief,omitempty"`
 }
 
@@ -85,26 +85,26 @@ type HostStatus struct {
 type HostInstance struct {
 	ID         string `json:"id"`
 	State      string `json:"state"`
-	RecoversOn string `json:"recoversOn,omitempty"` // if its host is lost now
+	RecoversOn string `json:"recoversOn,omitempty"` // the host that would take over the instance
 	MovesTo    string `json:"movesTo,omitempty"`
 	MoveError  string `json:"moveError,omitempty"`
 }
 
-// Change is a change of a node.
+// Change is an operator's request to change a node's state.
 type Change struct {
 	Verb  string `json:"verb"`   // cordon, drain, remove or promote; with Plan also join
 	Node  string `json:"member"` // name, address or id
 	Force bool   `json:"force,omitempty"`
-	Plan  bool   `json:"plan,omitempty"` // change nothing
+	Plan  bool   `json:"plan,omitempty"` // dry run
 
-	InstancesOnly bool `json:"instancesOnly,omitempty"` // a drain leaves votes and blobs on the node
+	InstancesOnly bool `json:"instancesOnly,omitempty"` // drain only instances, not Raft voters or blobs
 
 	// For a join.
 	Zone   string  `json:"zone,omitempty"`
 	Weight float64 `json:"weight,omitempty"` // size of its disk in GiB; 0 means the size of the largest device
 }
 
-// HostOnly reports whether the change leaves the votes and the blobs of the node unchanged.
+// HostOnly reports whether the change affects only the node's instances, and not its Raft membership or blobs.
 func (c Change) HostOnly() bool {
 	return c.Verb == "cordon" || c.Verb == "drain" && c.InstancesOnly
 }
@@ -112,7 +112,7 @@ func (c Change) HostOnly() bool {
 // Plan describes the data movement that a change causes, and the resulting state.
 type Plan struct {
 	Shards   int   `json:"shards"` // number of shards whose voters change
-	Moves    int   `json:"moves"`  // replicas of partitions
+	Moves    int   `json:"moves"`  // partition replicas to move
 	Bytes    int64 `json:"bytes"`  // an estimate
 	Voters   int   `json:"voters"` // number of voters of the control shard
 	Replicas int   `json:"copies"` // number of replicas of each blob
@@ -120,6 +120,6 @@ type Plan struct {
 	Converts string          `json:"converts,omitempty"`
 	Forecast repair.Forecast `json:"forecast,omitzero"`
 
-	Instances int `json:"instances"` // number of instances that the node has
+	Instances int `json:"instances"` // number of instances on the node
 	Volumes   int `json:"volumes"`
 }

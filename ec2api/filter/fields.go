@@ -37,8 +37,8 @@ func pathOf(name string, paths map[string]string) string {
 	return strings.ReplaceAll(name, "-", "")
 }
 
-// resolve returns the indexes of the fields on a path. The path must end at a value. The name of a filter has the
-// singular where the name of the field has the plural.
+// resolve returns the struct field indexes along a dotted path, which must end at a scalar or a time. A singular path
+// element also matches a plural field name.
 func resolve(t reflect.Type, path string) (steps []int, ok bool) {
 	for part := range strings.SplitSeq(path, ".") {
 		if t = item(t); t.Kind() != reflect.Struct {

@@ -25,7 +25,8 @@ const (
 // Set defines the filters for items of type T.
 type Set[T any] = Of[*T]
 
-// Of is a Set, named by the type of a pointer to an item. All such types share one copy of the methods.
+// Of is Set parameterized by the item's pointer type, so that all instantiations share one compiled copy of the
+// methods.
 type Of[P any] struct {
 	// Fields returns the values of each attribute of an item. A nil function means that no item has the attribute.
 	Fields map[string]func(P) []string
@@ -49,7 +50,7 @@ type Matcher[P any] struct {
 // the resources, and a tenant can choose both.
 const maxSteps = 1 << 27
 
-// Err returns an error if the filters have needed too much work. The results of Match are then of no use.
+// Err returns an error if the filters have needed too much work. The results of Match are then invalid.
 func (m *Matcher[P]) Err() error {
 	if m.steps > maxSteps {
 		return queryerr.New("FilterLimitExceeded",

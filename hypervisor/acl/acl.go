@@ -58,7 +58,7 @@ type entry struct {
 	id   uint32
 }
 
-// masked reports whether the mask of a list limits the entry.
+// masked reports whether the ACL mask limits the entry.
 func (e entry) masked() bool { return e.tag == tagUser || e.tag == tagOwningGroup || e.tag == tagGroup }
 
 // Grant adds permissions for a user to a file. It reports whether the user lacked any of them.
@@ -98,7 +98,7 @@ func Revoke(path string, uid uint32) error {
 	return write(path, slices.DeleteFunc(list, func(e entry) bool { return e.tag == tagUser && e.id == uid }))
 }
 
-// HasGroup reports whether the list of a file has an entry for a group.
+// HasGroup reports whether a file's ACL has an entry for a group.
 func HasGroup(path string, gid uint32) (bool, error) {
 	list, err := read(path)
 	return slices.ContainsFunc(list, func(e entry) bool { return e.tag == tagGroup && e.id == gid }), err
@@ -121,7 +121,7 @@ func Replace(path string, uid uint32, perm Perm) error {
 	})
 }
 
-// lock keeps other callers from changing the list of a regular file until unlock is called. It locks the file's
+// lock keeps other callers from changing the ACL of a regular file until unlock is called. It locks the file's
 // directory, because the users of the file lock the file itself. A directory that cannot be opened is not locked.
 func lock(path string) (unlock func()) {
 	real, err := filepath.EvalSymlinks(path)
@@ -140,7 +140,8 @@ func lock(path string) (unlock func()) {
 	}
 }
 
-// read returns the effective permissions of a file: its list with the mask applied and left out, or else its mode.
+// read returns a file's effective ACL: the mask is applied to the entries and then omitted. A file without an ACL
+// yields the entries for its mode.
 func read(path string) ([]entry, error) {
 	b := make([]byte, 64<<10)
 	n, err := unix.Getxattr(path, attribute, b)
@@ -178,7 +179,7 @@ func read(path string) ([]entry, error) {
 	return list, nil
 }
 
-// write stores a list, with a mask that limits no entry. The kernel stores a list without named entries as the mode.
+// write stores an ACL, with a mask that limits no entry. The kernel stores an ACL without named entries as the mode.
 func write(path string, list []entry) error {
 	mask, named := Perm(0), false
 	for _, e := range list {

@@ -1,4 +1,4 @@
-// Package apparmor completes the AppArmor profiles that libvirt generates for its VMs.
+// Package apparmor adds rules to the AppArmor profiles that libvirt generates for its VMs.
 //
 // libvirt keeps two files for each VM. It makes the profile from a template only if there is none, so the profile is
 // the place for lasting rules. The profile includes a list of the VM's files, which libvirt extends when the VM gets a
@@ -30,7 +30,7 @@ type Profiles string
 // OfLibvirt is the directory that distributions use.
 const OfLibvirt Profiles = "/etc/apparmor.d/libvirt"
 
-// mark ends the rules that this package has written.
+// mark is the trailing comment that identifies the rules which this package has written.
 const mark = " # aureole\n"
 
 func name(uuid string) string { return "libvirt-" + uuid }
@@ -73,7 +73,7 @@ func (p Profiles) change(uuid string, keep bool, paths []string) error {
 	return nil
 }
 
-// read returns the profile of a VM, or what libvirt would make of its template.
+// read returns the profile of a VM, or, if there is none, the one that libvirt would generate from its template.
 func (p Profiles) read(uuid string) (string, error) {
 	text, err := os.ReadFile(p.file(name(uuid)))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 { // a power failure can leave it empty
@@ -143,8 +143,8 @@ func (p Profiles) Unfreeze(uuid string, paths ...string) error {
 	return nil
 }
 
-// lease makes other processes wait before they open a file. libvirt takes no lock, and may write the list of files at
-// any time, as when a guest ejects a disk.
+// lease takes a write lease (F_SETLEASE) on f, which blocks other processes from opening it. libvirt takes no lock, and
+// may write the list of files at any time, as when a guest ejects a disk.
 func lease(f *os.File) error {
 	for tries := 0; ; tries++ {
 		_, err := unix.FcntlInt(f.Fd(), platform.SetLease, unix.F_WRLCK)

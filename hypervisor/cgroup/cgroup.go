@@ -32,9 +32,10 @@ const (
 	root = "/sys/fs/cgroup"
 	// parent is libvirt's default partition, and suffix what libvirt appends to the directory of a partition below it.
 	parent, suffix = "machine", ".partition"
-	// processes is the group for the processes of Add. With version 2, a group that has children can have no process.
+	// processes is the leaf cgroup into which Add moves processes. In cgroup v2, a group with children cannot contain
+	// processes.
 	processes = "processes"
-	// firstNamespace is the kernel's fixed name of the cgroup namespace that the host begins with.
+	// firstNamespace is the kernel's fixed name of the initial cgroup namespace.
 	firstNamespace = "cgroup:[4026531835]"
 )
 
@@ -43,13 +44,14 @@ const (
 type Tree struct {
 	prefix      string   // prefix of the names of the groups
 	hierarchies []string // the directories of all hierarchies; nil with systemd-machined
-	cpu         string   // the one with the controller cpu
-	unified     bool     // cpu is of version 2
+	cpu         string   // the hierarchy with the cpu controller
+	unified     bool     // whether the cpu hierarchy is cgroup v2
 
 	mu sync.RWMutex // held for reading while an empty group is about to get a process
 }
 
-// Open returns the groups of the server with an id, or why the host cannot have any.
+// Open returns the cgroup tree of the server whose ID is owner, or an error that explains why the host cannot support
+// one.
 func Open(owner string) (*Tree, error) {
 	t := &Tree{prefix: fmt.Sprintf("aureole%08x_", crc32.ChecksumIEEE([]byte(owner)))}
 	if ns, err := os.Readlink("/proc/self/ns/cgroup"); err == nil && ns != firstNamespace {
@@ -83,7 +85,8 @@ func kindOf(path string) int64 {
 	return int64(s.Type)
 }
 
-// findHierarchies finds those of version 1. libvirt needs a partition in each, except in systemd's own.
+// findHierarchies finds the mounted hierarchies on a cgroup v1 host. libvirt needs a partition in each, except in
+// systemd's own.
 func (t *Tree) findHierarchies() {
 	entries, _ := os.ReadDir(root) // Open reports that there are none
 	for _, e := range entries {
@@ -113,7 +116,7 @@ func (t *Tree) makeGroup(path string) error {
 	return nil
 }
 
-// inherit gives a group the controllers of its parent, or with version 1 the CPUs and the memory.
+// inherit enables the controllers for a group and its children in cgroup v2. In v1 it copies the parent's cpuset.
 func (t *Tree) inherit(dir string) error {
 	if t.unified {
 		for _, group := range []string{filepath.Dir(dir), dir} {
@@ -151,7 +154,8 @@ func (t *Tree) Partition(account string) string {
 	return "/" + parent + "/" + t.prefix + account
 }
 
-// Use calls start, which is to put a process into a partition, while that partition exists.
+// Use creates a partition's cgroup and calls start, which should put a process into it. Tidy cannot remove the group
+// meanwhile.
 func (t *Tree) Use(partition string, start func() error) error {
 	if t == nil || !strings.HasPrefix(partition, "/"+parent+"/"+t.prefix) {
 		return start()

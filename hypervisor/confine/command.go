@@ -161,14 +161,15 @@ func (b *headBuffer) Write(p []byte) (int, error) {
 }
 
 const (
-	// launcherFlag is the first argument of a launcher. It has the form of a flag, so that an executable that does not
-	// call Main refuses it.
+	// launcherFlag is the first argument of a launcher: this binary, re-executed to confine itself and then exec the
+	// child. It has the form of a flag, so that an executable that does not call Main refuses it.
 	launcherFlag = "--confine-program"
 	// exitUnavailable is the exit status of a launcher that could not confine or start its program.
 	exitUnavailable = 125
 )
 
-// policy is what a launcher is told. It is the launcher's second argument; the child process's arguments follow.
+// policy is the sandbox configuration, in JSON. It is the launcher's second argument; the child process's arguments
+// follow.
 type policy struct {
 	Program     string // an absolute path without symbolic links
 	Env         []string

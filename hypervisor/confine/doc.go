@@ -25,7 +25,7 @@
 //
 // The child process inherits each file as a descriptor and opens it again as /proc/self/fd/N, so it needs no access to
 // the directories above the file. The kernel still checks the permissions of the file itself. A caller that is root
-// therefore lends the file to the user nobody while the child process runs.
+// therefore grants the user nobody access to the file while the child process runs.
 //
 // # Dependencies
 //

@@ -14,7 +14,7 @@ import (
 // nobody is the user and the group of the programs that root starts.
 const nobody = 65534
 
-// loan is an open file whose permissions let a confined program open it again.
+// loan is a temporary grant of access to an open file, so that a confined child can reopen it.
 //
 // Root lends a file through an entry for the user nobody in the file's access control list. The entry always allows
 // writing, so that concurrent loans agree; Landlock keeps an input read-only. Each loan holds a shared flock, and the

@@ -2,8 +2,8 @@
 
 package confine
 
-// Main returns at once, because only Linux has launchers.
+// Main does nothing: confinement is implemented only on Linux.
 func Main() {}
 
-// ToTCP fails.
+// ToTCP returns ErrUnavailable: confinement is implemented only on Linux.
 func ToTCP(descriptors, memory uint64) error { return ErrUnavailable }

@@ -19,10 +19,10 @@ func allowedSyscalls() []uint32 {
 		unix.SYS_GETCWD, unix.SYS_CHDIR, unix.SYS_EXECVE)
 }
 
-// pathlessSyscalls returns those of allowedSyscalls that name no file.
+// pathlessSyscalls returns the allowed system calls that take no path.
 func pathlessSyscalls() []uint32 {
 	return []uint32{
-		// Open files.
+		// Operations on open files.
 		unix.SYS_READ, unix.SYS_READV, unix.SYS_PREAD64, unix.SYS_PREADV, unix.SYS_PREADV2, unix.SYS_LSEEK,
 		unix.SYS_WRITE, unix.SYS_WRITEV, unix.SYS_PWRITE64, unix.SYS_PWRITEV, unix.SYS_PWRITEV2,
 		unix.SYS_FSYNC, unix.SYS_FDATASYNC, unix.SYS_FTRUNCATE, unix.SYS_FALLOCATE, unix.SYS_FADVISE64,
@@ -47,7 +47,7 @@ func pathlessSyscalls() []uint32 {
 	}
 }
 
-// condition allows a system call if the low half of an argument, masked, has a value.
+// condition matches a system call if the low 32 bits of argument arg, ANDed with mask, equal value.
 type condition struct{ syscall, arg, mask, value uint32 }
 
 const all = 0xffffffff
@@ -59,7 +59,7 @@ func conditions() []condition {
 		{unix.SYS_PRLIMIT64, 0, all, 0},
 		{unix.SYS_PRCTL, 0, all, unix.PR_SET_NAME},
 	}
-	// F_SETOWN is missing, because it sends signals to other processes.
+	// F_SETOWN is left out, because it sends signals to other processes.
 	for _, command := range []uint32{
 		unix.F_DUPFD, unix.F_DUPFD_CLOEXEC, unix.F_GETFD, unix.F_SETFD, unix.F_GETFL, unix.F_SETFL,
 		unix.F_OFD_GETLK, unix.F_OFD_SETLK,
@@ -86,9 +86,9 @@ func restrictToTCP() error {
 		})
 }
 
-// installFilter allows some system calls, and those that meet any of conditional, unless they fail one of required. A
-// system call that is not allowed fails with ENOSYS, so that libraries fall back from new calls, such as clone3 and
-// io_uring_setup, to older ones.
+// installFilter installs a seccomp filter that permits the system calls in allowed and those that match any of
+// conditional, unless they violate a condition in required. A system call that is not allowed fails with ENOSYS, so
+// that libraries fall back from new calls, such as clone3 and io_uring_setup, to older ones.
 func installFilter(flags uintptr, allowed []uint32, conditional, required []condition) error {
 	const numberOffset, archOffset, argsOffset = 0, 4, 16 // in struct seccomp_data
 	load := func(offset uint32) unix.SockFilter {

@@ -16,11 +16,11 @@ import (
 // firstUser begins a range of 2^24 user ids that neither distributions nor systemd give out.
 const firstUser = 0x7a000000
 
-// ToTCP confines the calling process permanently. The process can then use its open descriptors, and TCP in its
-// network namespace. It has no capabilities, cannot name any file, and cannot start, signal or trace another process.
-// Root becomes a user that only this namespace has, or nobody where there is no such id, as in some containers. The
-// process may have that many descriptors and allocate that many more bytes, and is the first that the kernel kills
-// when memory runs out. After an error, which wraps [ErrUnavailable], the process must end.
+// ToTCP confines the calling process permanently. The process can then use its open descriptors, and TCP in its network
+// namespace. It has no capabilities, cannot access any file by path, and cannot start, signal or trace another process.
+// A root process switches to a user ID derived from its network namespace, or nobody where there is no such id, as in
+// some containers. The process is limited to the given number of descriptors and to memory more bytes, and is the first
+// that the kernel kills when memory runs out. After an error, which wraps [ErrUnavailable], the process must end.
 func ToTCP(descriptors, memory uint64) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

@@ -65,7 +65,7 @@ func New(directory string, command ...string) *Fence {
 	return &Fence{directory: directory, command: command}
 }
 
-// Extend sets the deadline, on the clock of Now. It does not continue processes that were stopped.
+// Extend sets the deadline, on the clock of Now. It does not resume processes that were stopped.
 func (f *Fence) Extend(ctx context.Context, deadline time.Duration) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -80,8 +80,8 @@ func (f *Fence) Extend(ctx context.Context, deadline time.Duration) error {
 	return c.Close()
 }
 
-// Guard guards a process for the rest of its life. Then it calls check, and continues the process unless check fails or
-// the lease has ended at any time since before check was called.
+// Guard arranges for a process to be stopped whenever the lease expires. It then calls check, and resumes the process
+// (SIGCONT) unless check fails or the lease has lapsed at any point in between.
 func (f *Fence) Guard(ctx context.Context, pid int, check func() error) error {
 	f.mu.Lock()
 	c, err := f.dial(ctx, true)

@@ -16,10 +16,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// keeper is the state of the helper process whose death stops the guarded processes. A kernel timer kills it when the
+// lease expires.
 type keeper struct {
 	mu    sync.Mutex
 	timer int32
-	pipes map[int][2]int // keyed by process
+	pipes map[int][2]int // keyed by PID
 }
 
 // Keep makes this process a keeper. socket is the standard input that a Fence has given it. Keep returns only after an

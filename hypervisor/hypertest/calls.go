@@ -181,7 +181,7 @@ func (s *Suite) testPower(t *testing.T) {
 	m.check("pause again", m.d.Pause(m.ctx(), name))
 	m.want(hypervisor.StatePaused)
 
-	// Another driver of the same owner takes over the running VM.
+	// Redefining a VM that is on does not change its state.
 	m.check("define while on", m.d.Define(m.ctx(), m.spec))
 	m.want(hypervisor.StatePaused)
 	m.check("destroy", m.d.Destroy(m.ctx(), name))

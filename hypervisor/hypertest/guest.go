@@ -50,7 +50,7 @@ func (s *Suite) testGuest(t *testing.T) {
 		t.Fatalf("the console log lacks the expected output: %q", log)
 	}
 
-	// Another driver of the same owner, as after a restart of the server, finds the VM and can control it.
+	// The guest honors reboot and shutdown requests.
 	c2.forget()
 	m.reboot(s.Timeout, false)
 	m.awaitKind(hypervisor.EventReboot, "")
@@ -94,7 +94,7 @@ func (s *Suite) devices(m *testVM, c *consoleReader) {
 		m.check("attach disk again", m.d.AttachDisk(m.ctx(), name, disk))
 		// The guest must find the disk by its serial, see the right size, and be able to write and read it.
 		find := `d=$(for b in /sys/block/vd*; do [ "$(cat $b/serial)" = ` + serial + ` ] && echo ${b##*/}; done); `
-		// it takes a moment
+		// Poll, because the disk takes a moment to appear.
 		c.typeLine("d=; while [ -z \"$d\" ]; do " + find + "sleep 0.1; done; echo size=$(cat /sys/block/$d/size)")
 		c.wait("size=32768", s.Timeout)
 		m.check("limit disk", m.d.LimitDisk(m.ctx(), name, serial, hypervisor.Limits{IOPS: 1000, Bytes: 100 << 20}))

@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Suite holds what the tests need from the driver's own test.
+// Suite is the driver conformance suite. Each driver's test fills in its fields and calls Run.
 type Suite struct {
 	// Open returns a driver for the given owner. The suite closes it.
 	Open func(t *testing.T, owner string) hypervisor.Driver
@@ -184,8 +184,8 @@ func (m *testVM) event(what string) hypervisor.Event {
 	panic("unreachable")
 }
 
-// await ignores events until the VM has the given state. If the driver subscribes only now, await reads the state
-// from the driver.
+// await ignores events until the VM has the given state. After an EventResync it reads the state with Get, because the
+// event may have been missed.
 func (m *testVM) await(state hypervisor.State, reasons ...hypervisor.Reason) {
 	m.t.Helper()
 	for {

@@ -15,15 +15,16 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Device is the content of a disk, as a guest would see it. qemu-nbd reads and writes the files; Device is its client
-// (https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md). It is not safe for concurrent use.
+// Device provides random access to a disk's content, as a guest would see it. qemu-nbd reads and writes the files;
+// Device is its client (https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md). It is not safe for
+// concurrent use.
 type Device struct {
 	conn net.Conn
 	size int64
 	done chan error // receives the result of qemu-nbd
 }
 
-// Numbers of the NBD protocol.
+// NBD protocol constants.
 const (
 	nbdFixedNoZeroes = 3
 	nbdOptExportName = 1
@@ -88,7 +89,7 @@ func (d *Device) handshake() error {
 	return err
 }
 
-// request sends a command and reads its reply. p is what is written, or is to be read.
+// request sends a command and reads its reply. p holds the data to write, or receives the data read.
 func (d *Device) request(command uint16, p []byte, offset int64) error {
 	be := binary.BigEndian
 	var head [28]byte

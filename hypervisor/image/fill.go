@@ -9,16 +9,17 @@ import (
 )
 
 const (
-	// clusterSize is the unit in which the lowest layer of a disk covers its backing file.
+	// clusterSize is the qcow2 cluster size of a disk's lowest overlay: the unit in which it overrides its backing
+	// file.
 	clusterSize = 64 << 10
 	// syncEvery is how many bytes Fill writes before it syncs them, so that it can stop soon.
 	syncEvery = 32 << 20
 )
 
-// Fill makes a disk with one layer independent of its backing file. No VM may use the disk. blocks yields the numbers
-// of the backing file's blocks that have data, and read returns one block; blockSize is a multiple of 64 KiB. Fill
-// writes only the clusters that the layer does not cover. So the disk has the same content at every moment, and a
-// second call continues where the first ended.
+// Fill copies the backing file's data into a disk's only overlay (layer), making the disk independent of that file. No
+// VM may use the disk. blocks yields the numbers of the backing file's blocks that have data, and read returns one
+// block; blockSize is a multiple of 64 KiB. Fill writes only the clusters that the layer has not allocated. So the disk
+// has the same content at every moment, and a second call continues where the first ended.
 func Fill(
 	ctx context.Context, d *hypervisor.Disk, blockSize int64, blocks iter.Seq2[int64, error],
 	read func(block int64) ([]byte, error),

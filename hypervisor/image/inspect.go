@@ -64,8 +64,8 @@ func Inspect(path string) (Info, error) {
 	return info, nil
 }
 
-// Fault returns the problem with an image, without the name of the file. It returns an empty string if the error is not
-// the image's fault.
+// Fault describes the defect in an image that caused err, without the file's name. It returns an empty string if the
+// error is not the image's fault.
 func Fault(err error) string {
 	classes := []error{ErrReference, ErrFormat, ErrTooLarge}
 	for ; err != nil; err = errors.Unwrap(err) {

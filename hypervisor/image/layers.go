@@ -17,8 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// CreateLayer creates the empty file d.Path of size bytes, on top of the other files of d. It replaces a file of that
-// name and does not sync: the caller gives a temporary name.
+// CreateLayer creates d.Path as an empty disk of size bytes, layered as an overlay on d's other files. It replaces a
+// file of that name and does not sync: the caller gives a temporary name.
 func CreateLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	if size <= 0 || size > MaxVirtualSize {
 		return fmt.Errorf("create %s: %w: a disk of %d bytes", d.Path, ErrTooLarge, size)
@@ -37,7 +37,7 @@ func CreateLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 		args = append(args, "-u", "-F", string(d.Backing.Format), "-b", d.Backing.Path)
 	}
 	// With subclusters of 4 KiB, a small write after a snapshot copies nothing from lower layers. A disk that is being
-	// filled gets no subclusters, because filling works on whole clusters.
+	// filled from an NBD export (see Fill) gets no subclusters, because filling works on whole clusters.
 	if len(d.Layers) > 0 && (d.Backing == nil || d.Backing.Export == "") {
 		args = append(args, "-o", "extended_l2=on,cluster_size=128k")
 	}
@@ -48,7 +48,7 @@ func CreateLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 }
 
 // create runs qemu-img create. For a LUKS header the tool times its key derivation, and QEMU 7.2.22 gives up if the
-// first round fits between two ticks of the kernel (crypto/pbkdf.c). On a fast CPU that is common, so create retries.
+// first round fits between two kernel clock ticks (crypto/pbkdf.c). On a fast CPU that is common, so create retries.
 func create(ctx context.Context, d *hypervisor.Disk, size int64, options ...string) error {
 	const attempts = 100
 	for n := 1; ; n++ {
@@ -74,7 +74,7 @@ func createRaw(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	return t.qemuImg(ctx, "convert", "-n", zeros.name(), "-O", "luks", t.disk(d, d.Path))
 }
 
-// LayerSize returns the size of the disk in a file that CreateLayer made, in bytes.
+// LayerSize returns the virtual size of a qcow2 file that CreateLayer made, in bytes.
 func LayerSize(path string) (int64, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -132,12 +132,12 @@ func MergeLayer(ctx context.Context, d *hypervisor.Disk) error {
 // extent is a range of a disk, as qemu-img map prints it.
 type extent struct {
 	Start, Length int64
-	Depth         int // depth of the file that decides its content; 0 is the top
+	Depth         int // position in the backing chain of the file that provides the range; 0 is the top
 	Zero, Data    bool
 	Offset        int64 // in that file; 0 for compressed data
 }
 
-// eachExtent runs qemu-img map on a disk and calls f with what it prints.
+// eachExtent runs qemu-img map on a disk and calls f for each extent.
 func (t *tool) eachExtent(ctx context.Context, disk string, f func(extent)) error {
 	r, w := io.Pipe()
 	defer r.Close()
@@ -157,9 +157,9 @@ func (t *tool) eachExtent(ctx context.Context, disk string, f func(extent)) erro
 	return cmp.Or(<-done, err, drained)
 }
 
-// Blocks returns the numbers of a disk's blocks of blockSize bytes in ascending order, and for each whether it may hold
-// other bytes than zeros. If layers is 0, these are the blocks with data. Otherwise they are the blocks that the top
-// layers, as many as given, have changed.
+// Blocks yields block numbers of a disk in ascending order, each with whether the block may hold non-zero bytes. If
+// layers is 0, it yields the blocks that have data. Otherwise it yields the blocks changed in that many overlays from
+// the top.
 func Blocks(ctx context.Context, d *hypervisor.Disk, blockSize int64, layers int) (iter.Seq2[int64, bool], error) {
 	var data, wanted bitset
 	t := newTool(d.Key)

@@ -23,7 +23,7 @@ type tool struct {
 	key     hypervisor.Key
 }
 
-// newTool prepares a run. A key reaches the tool through a pipe, as the secret "key".
+// newTool prepares a confined tool run. A non-empty key is passed on standard input, as the QEMU secret object "key".
 func newTool(key hypervisor.Key) *tool {
 	return &tool{key: key, command: confine.Command{
 		MemoryLimit: toolMemory,
@@ -59,8 +59,8 @@ func (n node) name() string {
 
 func fileNode(name string) node { return node{"driver": "file", "filename": name} }
 
-// standalone lets the tool read an image, and returns the image's name. The name gives the format, so that the tool
-// does not guess it, and rules out a backing file, whatever the header says.
+// standalone lets the tool read an image, and returns a json: pseudo-filename for it. The name gives the format, so
+// that the tool does not guess it, and rules out a backing file, whatever the header says.
 func (t *tool) standalone(path string, format Format) string {
 	n := node{"driver": format, "file": fileNode(t.command.Input(path)), "backing": nil}
 	if format == VHD {
@@ -70,9 +70,10 @@ func (t *tool) standalone(path string, format Format) string {
 	return n.name()
 }
 
-// disk lets the tool read all layers of a disk and write the given files, and returns the disk's name. The name gives
-// every file and its format, so the names of backing files in headers decide nothing. Only the written files are opened
-// by d.Through, because the tools refuse an export below a header that names a backing file.
+// disk lets the tool read all layers of a disk and write the given files, and returns a json: pseudo-filename for the
+// disk. The name gives every file and its format, so the names of backing files in headers are ignored. Only the
+// written files are opened through the NBD server at d.Through, because the tools refuse an export below a header that
+// names a backing file.
 func (t *tool) disk(d *hypervisor.Disk, written ...string) string {
 	export := func(socket, name string) node {
 		fd := strconv.Itoa(t.command.Connection(socket))

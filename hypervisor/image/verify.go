@@ -15,8 +15,8 @@ import (
 
 var errCutOff = fmt.Errorf("%w: the image is damaged or truncated", ErrFormat)
 
-// Verify is like Inspect, and also refuses an image that is cut off. qemu 7.2 reads what lies after the end of a file
-// as zeros, and converts such an image without an error.
+// Verify is like Inspect, and also refuses a truncated image. qemu 7.2 reads data beyond the end of a file as zeros,
+// and converts such an image without an error.
 func Verify(ctx context.Context, path string) (Info, error) {
 	info, err := Inspect(path)
 	if err != nil {
@@ -53,7 +53,8 @@ func refuseReferences(ctx context.Context, path string, format Format) error {
 	t := newTool("")
 	t.command.Stdout = &limitedWriter{&out, maxInfoSize}
 	self := t.command.Input(path)
-	// The subcommand info opens no backing file, and would not report one for a name that rules it out.
+	// Pass the plain file: qemu-img info opens no backing file, and would not report one for a name from standalone,
+	// which disables it.
 	if err := t.qemuImg(ctx, "info", "--output=json", "-f", string(format), self); err != nil {
 		return blameImage(err)
 	}
@@ -82,7 +83,7 @@ func refuseReferences(ctx context.Context, path string, format Format) error {
 // maxInfoSize limits the output of qemu-img info, which lists the snapshots of an image.
 const maxInfoSize = 32 << 20
 
-// limitedWriter discards what is written after its first bytes.
+// limitedWriter keeps the first limit bytes and silently discards the rest.
 type limitedWriter struct {
 	buffer *bytes.Buffer
 	limit  int
@@ -93,7 +94,7 @@ func (w *limitedWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// verifyComplete checks that an image is not cut off.
+// verifyComplete checks that an image is not truncated.
 func verifyComplete(ctx context.Context, path string, info Info) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -125,7 +126,7 @@ func verifyComplete(ctx context.Context, path string, info Info) error {
 		return err
 	case end > size:
 		return errCutOff
-	case compressed && info.Format == VMDK: // reading compares its checksums
+	case compressed && info.Format == VMDK: // reading the whole image verifies its checksums
 		t, discard := newTool(""), fmt.Sprint("driver=null-co,size=", info.VirtualSize)
 		return t.qemuImg(ctx, "convert", "-n", "--target-is-zero", "--target-image-opts", t.standalone(path, VMDK),
 			discard)
@@ -147,7 +148,7 @@ func verifyFooter(r io.ReaderAt, size int64) error {
 // valid.
 func verifyTables(r io.ReaderAt, size uint64) error {
 	const offsetBits, compressed, extendedL2 = 1<<56 - 512, 1 << 62, 16
-	be, left := binary.BigEndian, size // tables do not overlap
+	be, left := binary.BigEndian, size // tables do not overlap, so together they cannot exceed the file size
 	read := func(offset, n uint64) ([]byte, error) {
 		if n > left || offset > size-n {
 			return nil, errCutOff

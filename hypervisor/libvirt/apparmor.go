@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/apparmor"
 )
 
-// Under AppArmor an emulator may open only what the daemon has found in the description of its VM. The daemon
+// Under AppArmor an emulator may open only the files that the libvirt daemon finds in its domain XML. The daemon
 // overlooks the sockets of NBD servers and the memory file, and forbids its own block commits. The driver adds those
 // permissions to the profile of the VM that needs them. The migration socket and screenshots need no rule: see
 // emulatorDir.
@@ -39,7 +39,8 @@ func socketsOf(disks ...hypervisor.Disk) (sockets []string) {
 	return sockets
 }
 
-// defineProfile lets the next emulator of a VM open its sockets and its memory file, and get a first interface.
+// defineProfile writes the AppArmor rules for a VM's next start: its NBD sockets, its memory file and, with KVM,
+// /dev/vhost-net.
 func (d *Driver) defineProfile(s *hypervisor.Spec) error {
 	if !d.host.appArmor {
 		return nil
@@ -49,7 +50,8 @@ func (d *Driver) defineProfile(s *hypervisor.Spec) error {
 		paths = append(paths, s.MemoryFile)
 	}
 	if d.host.accel == hypervisor.AccelKVM {
-		// The daemon allows this only while a VM has an interface, which a warm VM lacks.
+		// The daemon allows this only while a VM has an interface, which a VM restored for a warm launch lacks at
+		// first.
 		paths = append(paths, "/dev/vhost-net")
 	}
 	return apparmor.OfLibvirt.Set(s.UUID, paths...)
@@ -67,7 +69,7 @@ func (d *Driver) extendProfile(l *lv.Libvirt, dom lv.Domain, on bool, disk *hype
 	return reloadProfile(l, dom)
 }
 
-// reloadProfile has the daemon load the profile of a VM that is on. No call is meant for that. But to read a byte of
+// reloadProfile has the daemon load the profile of a VM that is on. libvirt has no API for that. But to read a byte of
 // the guest's memory, the daemon adds a temporary file to the profile, and changes nothing else.
 func reloadProfile(l *lv.Libvirt, dom lv.Domain) error {
 	if _, err := l.DomainMemoryPeek(dom, 0, 1, lv.MemoryPhysical); err != nil {
@@ -84,7 +86,8 @@ func (d *Driver) removeProfile(dom lv.Domain) error {
 	return apparmor.OfLibvirt.Remove(formatUUID(dom.UUID))
 }
 
-// unfreeze lets the emulator of a VM write to frozen layers, once the daemon has loaded its profile again.
+// unfreeze lets the emulator of a VM write to frozen layers (read-only backing files), once the daemon has loaded its
+// profile again.
 func (d *Driver) unfreeze(dom lv.Domain, layers ...string) error {
 	if !d.host.appArmor {
 		return nil
@@ -92,8 +95,9 @@ func (d *Driver) unfreeze(dom lv.Domain, layers ...string) error {
 	return apparmor.OfLibvirt.Unfreeze(formatUUID(dom.UUID), layers...)
 }
 
-// awaitTurn waits until no other disk of a VM is being merged, and returns a function that ends the turn. At the end of
-// a merge the daemon freezes all layers of the VM again, which would fail the other merge.
+// awaitTurn waits until no other disk of a VM is being merged, and returns a function that releases this per-VM merge
+// lock. At the end of a merge the daemon denies writes to all of the VM's backing files again, which would fail the
+// other merge.
 func (d *Driver) awaitTurn(ctx context.Context, name string) (end func(), err error) {
 	for d.host.appArmor {
 		mine := make(chan struct{})
@@ -110,7 +114,8 @@ func (d *Driver) awaitTurn(ctx context.Context, name string) (end func(), err er
 	return func() {}, nil
 }
 
-// closeLayers makes sure that the emulator has written all that it has merged into the frozen layers of a disk.
+// closeLayers reopens read-only any frozen layer of a disk that is still writable after a merge, which makes the
+// emulator flush the merged data.
 //
 // The daemon freezes the layers again whenever the VM loses a disk, also during a merge. The emulator then cannot write
 // its tables, ignores that, and keeps the layer open for writing. It does not flush such a layer after later merges.
@@ -143,7 +148,7 @@ func (d *Driver) closeLayers(ctx context.Context, name, serial string) error {
 	return err
 }
 
-// blockNode is a file that an emulator has open, or the format above such a file.
+// blockNode is a node in QEMU's block graph: an open file, or the format driver on top of one.
 type blockNode struct {
 	Name     string `json:"node-name"`
 	Driver   string `json:"drv"`

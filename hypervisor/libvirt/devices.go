@@ -17,8 +17,8 @@ import (
 // further checks.
 const unplugPoll = 250 * time.Millisecond
 
-// views holds the two descriptions of a VM in libvirt: next for its next start, and now for the current run, which is
-// nil if the VM is off.
+// views holds a VM's two libvirt domain descriptions: next is the persistent one, used at the next start, and now is
+// the live one, nil if the VM is off.
 type views struct {
 	next, now *lx.Domain
 }
@@ -256,7 +256,7 @@ func (d *Driver) ResizeDisk(ctx context.Context, name, serial string, size int64
 			if err != nil || have == uint64(size) {
 				return err
 			}
-			if have > uint64(size) { // libvirt would cut the disk off
+			if have > uint64(size) { // libvirt would truncate the disk
 				return fmt.Errorf("%w: the disk has %d bytes, more than %d", hypervisor.ErrInvalid, have, size)
 			}
 			if err := abortJob(l, dom, target); err != nil {

@@ -32,7 +32,7 @@ type Config struct {
 	Accel hypervisor.Accel
 	// CPUModel is libvirt's name of the CPU that new VMs get. Empty means the host's own CPU.
 	CPUModel string
-	// MachineType is the emulator's name of the board that new VMs get. Empty means the newest.
+	// MachineType is the QEMU machine type that new VMs get. Empty means the newest.
 	MachineType string
 	// Nested allows VMs with nested virtualization.
 	Nested bool
@@ -47,7 +47,7 @@ type Config struct {
 	TranslationCache int
 	// Cgroups holds the groups for Spec.Account. Nil leaves each VM in a group of its own.
 	Cgroups *cgroup.Tree
-	// Log receives what is not returned to a caller, such as lost connections.
+	// Log receives problems that cannot be returned to a caller, such as lost connections.
 	Log *slog.Logger
 }
 
@@ -84,7 +84,7 @@ func (c Config) withDefaults() (Config, error) {
 
 // Driver implements hypervisor.Driver with one libvirt daemon.
 type Driver struct {
-	ungrouped sync.Once // warns that libvirt ignores partitions
+	ungrouped sync.Once // warns once that libvirt ignores cgroup partitions
 
 	cfg  Config
 	host host // set by Open and never changed
@@ -276,7 +276,8 @@ func (d *Driver) define(ctx context.Context, s *hypervisor.Spec, x *libvirtxml.D
 		d.mu.Lock()
 		d.mu.owned[dom.UUID], d.mu.mine[dom.Name] = d.cfg.Owner, dom
 		d.mu.Unlock()
-		return errors.Join(seedVariables(s), d.defineProfile(s)) // after the definition, whose removal removes both
+		// After defining the VM, so that Undefine cleans up both.
+		return errors.Join(seedVariables(s), d.defineProfile(s))
 	})
 }
 

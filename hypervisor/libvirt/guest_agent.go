@@ -14,7 +14,7 @@ import (
 
 const (
 	agentChannel = "org.qemu.guest_agent.0"
-	// agentTimeout is how many seconds the daemon waits for a freeze or a thaw. Its default is for ever.
+	// agentTimeout is how many seconds the daemon waits for a freeze or a thaw. By default it waits forever.
 	agentTimeout = 10
 	// statusTimeout is the same for the agent's status.
 	statusTimeout = 2
@@ -74,8 +74,8 @@ func (d *Driver) Thaw(ctx context.Context, name string) error {
 		if err := checkAgent(x); err != nil {
 			return err
 		}
-		// The agent works in order, so the status comes after a freeze that is still under way. A thaw without that
-		// check would also end a freeze that the guest has made itself.
+		// The agent handles commands in order, so the status comes after a freeze that is still under way. A thaw
+		// without that check would also end a freeze that the guest has made itself.
 		text, err := l.QEMUDomainAgentCommand(dom, `{"execute":"guest-fsfreeze-status"}`, statusTimeout, 0)
 		if err != nil {
 			return err

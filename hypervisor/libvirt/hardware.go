@@ -55,9 +55,9 @@ func (d *Driver) CheckHardware(_ context.Context, h hypervisor.Hardware) error {
 	return nil
 }
 
-// checkFeatures returns ErrInvalid if a VM that is being restored has not got its CPU model with all further features
-// that x requires. The daemon's own check also refuses a feature that was missing from the start, if the emulator asks
-// for that feature by itself, as QEMU 10 does for cmp_legacy.
+// checkFeatures returns ErrInvalid if a VM being restored lacks the CPU model, or any additional CPU feature, that x
+// requires. The daemon's own check also refuses a feature that was missing from the start, if the emulator asks for
+// that feature by itself, as QEMU 10 does for cmp_legacy.
 func (d *Driver) checkFeatures(ctx context.Context, x *lx.Domain) error {
 	if x.CPU == nil || x.CPU.Model == nil {
 		return nil
@@ -77,7 +77,7 @@ func (d *Driver) checkFeatures(ctx context.Context, x *lx.Domain) error {
 	})
 }
 
-// sameHardware reports whether a saved VM has the CPUs and the board that x asks for.
+// sameHardware reports whether a saved VM has the CPUs and the machine type that x asks for.
 func (d *Driver) sameHardware(x, saved *lx.Domain) bool {
 	describe := func(x *lx.Domain) string {
 		if x.CPU == nil || x.OS == nil || x.OS.Type == nil {
@@ -93,7 +93,7 @@ func (d *Driver) sameHardware(x, saved *lx.Domain) bool {
 	return describe(x) == describe(saved)
 }
 
-// addMachines records those boards of a list that are versions of the default one. Only they have PCI Express.
+// addMachines records the machine types in list that are versions of the default one. Only those have PCI Express.
 func (h *host) addMachines(list []lx.CapsGuestMachine) {
 	for _, m := range list {
 		if strings.HasPrefix(strings.TrimPrefix(m.Name, "pc-")+"-", h.machine+"-") {
@@ -102,7 +102,7 @@ func (h *host) addMachines(list []lx.CapsGuestMachine) {
 	}
 }
 
-// probeModels returns the CPU models of which the host can give all features to guests.
+// probeModels returns the CPU models that the host fully supports for guests.
 func (d *Driver) probeModels(ctx context.Context, h *host) (models []string, _ error) {
 	var text string
 	err := d.call(ctx, "probe the CPU models", "", func(l *lv.Libvirt) (err error) {
@@ -128,7 +128,8 @@ func (d *Driver) probeModels(ctx context.Context, h *host) (models []string, _ e
 	return models, nil
 }
 
-// lacks returns a message if the host cannot give a CPU model or a machine type. Either may be empty.
+// lacks explains why the host cannot provide a CPU model or a machine type, or returns "" if it can. Empty arguments
+// are not checked.
 func (h *host) lacks(model, machine string) string {
 	switch {
 	case model != "" && !slices.Contains(h.models, model):
@@ -151,7 +152,8 @@ func compareMachines(a, b string) int {
 	return cmp.Or(cmp.Compare(version(a), version(b)), cmp.Compare(a, b))
 }
 
-// checkSettings returns an error if the host cannot give guests what the settings name.
+// checkSettings returns an error if the host cannot provide the configured CPU model, machine type or nested
+// virtualization.
 func (h *host) checkSettings(cfg Config) error {
 	var lacks []string
 	if lack := h.lacks(cfg.CPUModel, ""); lack != "" {

@@ -18,8 +18,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/acl"
 )
 
-// Each emulator runs with a user id of its own, in the group of the daemon's emulators. The daemon gives the files of a
-// VM to that user. Files that several VMs use keep their owner, and are lent by access control lists.
+// Each emulator runs under its own user ID, in libvirtd's emulator group. libvirtd makes that user the owner of the
+// VM's files. Files that several VMs share keep their owner, and are lent to that user through ACL entries.
 
 // The user ids of emulators: a range that neither distributions nor container engines assign
 // (https://systemd.io/UIDS-GIDS). No account is created for them.
@@ -39,7 +39,7 @@ func (d *Driver) RunsAs(name string, uid uint32) bool {
 	return uid == d.host.uid || d.host.ownUsers && uid == uidOf(name)
 }
 
-// separateUsers returns why emulators cannot have users of their own, or nil.
+// separateUsers prepares the host to run each emulator as a separate user, or returns why that is not possible.
 func (h *host) separateUsers() error {
 	if h.uid == 0 {
 		return errors.New("libvirt runs emulators as its own user")
@@ -51,8 +51,8 @@ func (h *host) separateUsers() error {
 	return h.openKVM()
 }
 
-// openKVM lets the group of the emulators use KVM. The daemon's user may do so as a member of a further group, which a
-// user without an account cannot be.
+// openKVM grants the emulators' group access to /dev/kvm. libvirt's default user may have access through a
+// supplementary group, but a user ID without an account has none.
 func (h *host) openKVM() error {
 	if h.accel != hypervisor.AccelKVM {
 		return nil
@@ -98,8 +98,8 @@ func (d *Driver) checkUser(l *lv.Libvirt, name string) error {
 }
 
 // withFiles calls open, which makes the emulator of a VM open some disks and, unless it is empty, a memory file.
-// Backing files and the memory file are lent only during the call, because the list of a file holds only a few hundred
-// users. A shareable disk stays lent, because the emulator opens it again when a restored guest is resumed.
+// Backing files and the memory file are lent only during the call, because a file's ACL holds only a few hundred users.
+// A shareable disk stays lent, because the emulator opens it again when a restored guest is resumed.
 func (d *Driver) withFiles(x *lx.Domain, disks []lx.DomainDisk, memory string, open func() error) (err error) {
 	uid := d.userOf(x)
 	if uid == 0 {
@@ -147,7 +147,7 @@ func (d *Driver) lend(path string, uid uint32, perm acl.Perm) error {
 	return nil
 }
 
-// takeBack ends the loan of a file, except to the user that several emulators have.
+// takeBack revokes uid's access to a file, unless uid is the default user, which several emulators share.
 func (d *Driver) takeBack(path string, uid uint32) {
 	if uid == d.host.uid {
 		return
@@ -158,7 +158,7 @@ func (d *Driver) takeBack(path string, uid uint32) {
 	}
 }
 
-// takeBackShareable ends the loans of the shareable disks among some disks of a VM.
+// takeBackShareable revokes the VM user's access to those of the given disks that are shareable.
 func (d *Driver) takeBackShareable(x *lx.Domain, disks ...lx.DomainDisk) {
 	for _, disk := range disks {
 		if disk.Shareable != nil {
@@ -167,8 +167,8 @@ func (d *Driver) takeBackShareable(x *lx.Domain, disks ...lx.DomainDisk) {
 	}
 }
 
-// forgetOwner removes the daemon's note that a file is in use. The note outlives a daemon that was killed, and would
-// keep the file from being given to another user. The caller knows that no VM has the file open.
+// forgetOwner removes the extended attributes with which libvirt marks a file as in use. They outlive a daemon that was
+// killed, and would keep the file from being given to another user. The caller knows that no VM has the file open.
 func forgetOwner(path string) {
 	for _, name := range []string{"ref_dac", "dac", "timestamp_dac"} {
 		_ = unix.Removexattr(path, "trusted.libvirt.security."+name) // usually there is none

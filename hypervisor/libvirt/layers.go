@@ -51,7 +51,7 @@ func (d *Driver) DiskRequests(ctx context.Context, name string) (int64, error) {
 	return n, nil
 }
 
-// filesOf returns the files of a disk, from the top down.
+// filesOf returns a disk's backing chain, from the top down.
 func filesOf(x *lx.DomainDisk) (files []string) {
 	if path := pathOf(x.Source); path != "" {
 		files = append(files, path)
@@ -66,7 +66,7 @@ func filesOf(x *lx.DomainDisk) (files []string) {
 	return files
 }
 
-// pathOf returns the file of a source, even if it is opened through a server, or an empty string.
+// pathOf returns the file of a source, even if it is opened through an NBD server, or an empty string.
 func pathOf(s *lx.DomainDiskSource) string {
 	switch {
 	case s == nil:
@@ -78,7 +78,7 @@ func pathOf(s *lx.DomainDiskSource) string {
 	return ""
 }
 
-// FreezeDisks puts new layers on disks; see hypervisor.Driver.
+// FreezeDisks snapshots disks by redirecting their writes to new qcow2 overlays (layers); see hypervisor.Driver.
 func (d *Driver) FreezeDisks(ctx context.Context, name string, disks []hypervisor.Disk) error {
 	return d.freezeDisks(ctx, name, disks, 0)
 }
@@ -152,7 +152,7 @@ func (d *Driver) MergeLayer(ctx context.Context, name, serial, layer string) err
 			if at == 0 || at == len(files)-1 {
 				return fmt.Errorf("%w: %s is not between two layers", hypervisor.ErrInvalid, layer)
 			}
-			// The header of the layer above gets the name of the layer below.
+			// The layer above must be writable too: the commit rewrites the backing file name in its header.
 			if err := d.unfreeze(dom, files[at-1], files[at+1]); err != nil {
 				return err
 			}
@@ -275,7 +275,7 @@ func defineKey(l *lv.Libvirt, d *hypervisor.Disk) error {
 	return l.SecretSetValue(secret, []byte(d.Key), 0)
 }
 
-// ForgetKey takes the key of a disk from the daemon; see hypervisor.Driver.
+// ForgetKey removes the key of a disk from the daemon; see hypervisor.Driver.
 func (d *Driver) ForgetKey(ctx context.Context, serial string) error {
 	return d.call(ctx, "forget key of", serial, func(l *lv.Libvirt) error {
 		var id lv.UUID

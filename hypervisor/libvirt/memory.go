@@ -21,7 +21,7 @@ import (
 )
 
 // A saved state is the XML of the running VM, a zero byte, and the emulator's migration stream. The daemon's own save
-// files cannot be encrypted, cannot share memory, and belong to one name.
+// files cannot be encrypted, cannot share memory, and are tied to one domain name.
 
 const maxSavedXML = 1 << 20
 
@@ -63,7 +63,7 @@ func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
 		}
 	}
 	copied := d.migrateTo(ctx, name, w)
-	// otherwise the migration might pause the VM later
+	// Wait even if ctx is done, or the migration might pause the VM later.
 	status, err := d.awaitMigration(context.WithoutCancel(ctx), name)
 	if err = cmp.Or(copied, err); err == nil && status != "completed" {
 		err = fmt.Errorf("save %s: the migration has %s", name, status)
@@ -139,7 +139,7 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 	memory := memoryArguments(s, "off")
 	if had := saved.QEMUCommandline; memory == nil && had != nil &&
 		slices.Contains(had.Args, lx.DomainQEMUCommandlineArg{Value: savedMemory}) {
-		// The VM began with a memory file. The state has all of its memory, under that name.
+		// The VM was first started with a memory file. The stream holds all of its memory under the backend ID "saved".
 		memory = []string{
 			"-object", fmt.Sprintf("memory-backend-ram,id=saved,size=%d", s.Memory), "-machine", savedMemory,
 		}
@@ -213,7 +213,7 @@ func arrangeAsSaved(x, saved *lx.Domain) error {
 	if saved.OS == nil || had == nil || len(have.Disks) != len(had.Disks) {
 		return errors.New("the VM had other disks")
 	}
-	x.OS.Type, x.CPU = saved.OS.Type, saved.CPU // with the version of the board
+	x.OS.Type, x.CPU = saved.OS.Type, saved.CPU // includes the machine type's version
 	if x.CPU != nil {
 		x.CPU.Check = "none" // see checkFeatures
 	}

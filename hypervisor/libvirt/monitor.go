@@ -82,7 +82,7 @@ func (d *Driver) prepareMigration(ctx context.Context, name string, lateDisks bo
 }
 
 // emulatorDir returns the directory in which the emulator of a VM may make files. The daemon removes it with the
-// emulator. emulatorDir closes the directory to the group, which other emulators are in.
+// emulator. emulatorDir removes the group's access to it, because other emulators are in that group.
 //
 // The path comes from the daemon's status file, because an emulator that its guest controls could name any directory.
 func (d *Driver) emulatorDir(ctx context.Context, name string) (string, error) {
@@ -116,7 +116,7 @@ func (d *Driver) emulatorDir(ctx context.Context, name string) (string, error) {
 	return dir.Name(), dir.Chmod(0o700)
 }
 
-// giveToEmulator gives a file in the directory of an emulator to the owner of that directory.
+// giveToEmulator changes the owner of a file in an emulator's directory to that directory's owner.
 func giveToEmulator(path string) error {
 	var dir syscall.Stat_t
 	if err := syscall.Stat(filepath.Dir(path), &dir); err != nil {

@@ -146,6 +146,7 @@ func (c *connection) Dial() (net.Conn, error) {
 	return conn, nil
 }
 
+// cut closes the underlying socket without taking c.mu, which interrupts any call or connection attempt in progress.
 func (c *connection) cut() {
 	c.raw.Lock()
 	defer c.raw.Unlock()

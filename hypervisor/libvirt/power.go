@@ -40,10 +40,11 @@ func (d *Driver) Start(ctx context.Context, name string) error {
 	})
 }
 
-// launch calls create, which starts the emulator of a VM, with access to what that emulator needs.
+// launch calls create, which starts a VM's emulator, after setting up the emulator's cgroup and its access to KVM and
+// its files.
 func (d *Driver) launch(x *lx.Domain, memoryFile string, create func() error) error {
 	if d.host.ownUsers {
-		if err := d.host.openKVM(); err != nil { // the device is new if its module was loaded again
+		if err := d.host.openKVM(); err != nil { // reloading the KVM module recreates /dev/kvm
 			return err
 		}
 	}

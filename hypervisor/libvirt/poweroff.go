@@ -23,7 +23,7 @@ const (
 	traceRunState    = "runstate_set"
 )
 
-// tracePower makes the emulator of a VM log who ends the VM.
+// tracePower makes the emulator of a VM log the events that show who shut the VM down.
 func tracePower(x *lx.Domain) {
 	if x.QEMUCommandline == nil {
 		x.QEMUCommandline = new(lx.DomainQEMUCommandline)
@@ -44,6 +44,8 @@ func endedByHost(m hypervisor.VM) bool {
 	return showsOutsideCause(log)
 }
 
+// showsOutsideCause reports whether the trace events of the last run in a QEMU log show a shutdown that the guest did
+// not initiate.
 func showsOutsideCause(log []byte) bool {
 	var traced, pressed, byGuest bool
 	for line := range bytes.Lines(log) {

@@ -50,8 +50,8 @@ func (d *Driver) Prepare(ctx context.Context, dir string) error {
 }
 
 // Share lets the daemon's default user for emulators read a file that only the owner can read otherwise, like "setfacl
-// -m u:USER:r,g::-,o::-". Emulators with users of their own borrow the file when they open it, and may all connect to a
-// socket. On a file system without access control lists, it changes the group of the file instead.
+// -m u:USER:r,g::-,o::-". Emulators with users of their own get temporary access to the file when they open it, and may
+// all connect to a socket. On a file system without access control lists, it changes the group of the file instead.
 func (d *Driver) Share(ctx context.Context, file string) error {
 	if err := ctx.Err(); err != nil {
 		return err

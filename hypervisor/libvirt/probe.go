@@ -19,19 +19,19 @@ import (
 // host holds the properties of the host that Open has read.
 type host struct {
 	arch     string            // libvirt's name of the architecture
-	machine  string            // the alias of the newest board
-	machines map[string]string // the versions of that board, by their names and aliases
+	machine  string            // alias of the newest machine type
+	machines map[string]string // maps the names and aliases of that type's versions to their canonical names
 	models   []string          // the CPU models that guests can get
 	virtType string            // type of the domains
 	accel    hypervisor.Accel
 	nesting  string // the virtualization extension that guests can get: svm, vmx or none
-	topoext  bool   // the CPU tells its threads in the way of AMD
+	topoext  bool   // the CPU has AMD's topology extensions
 	version  string
-	qemu     uint64 // its version as libvirt numbers it; 0 if unknown
+	qemu     uint64 // QEMU's version in libvirt's numbering; 0 if unknown
 	// uid and gid are the user and the group with which the daemon runs emulators by default; 0 if those are its own.
 	uid, gid uint32
 	ownUsers bool // each emulator gets a user of its own instead
-	appArmor bool // confines the emulators
+	appArmor bool // whether AppArmor confines the emulators
 	vcpus    int
 	memory   int64
 }
@@ -131,12 +131,12 @@ func (h *host) chooseAccel(asked hypervisor.Accel, kvm, tcg bool) error {
 }
 
 // tracksWrites reports whether a migration notices every write of a running guest. Without KVM, QEMU before 9.0 misses
-// those to pages that the guest has used a moment ago, and the guest continues with corrupt memory (qemu-devel, March
+// writes to pages that the guest has used a moment ago, and the guest continues with corrupt memory (qemu-devel, March
 // 2024: "physmem: Fix migration dirty bitmap coherency with TCG memory access").
 func (h *host) tracksWrites() bool { return h.accel == hypervisor.AccelKVM || h.qemu >= 9_000_000 }
 
 // kvmWorks reports whether the CPU supports virtualisation. It is not enough that /dev/kvm can be opened and libvirt
-// offers KVM: in some nested environments both is the case, and guests still hang before their first instruction.
+// offers KVM: in some nested environments both are true, and guests still hang before their first instruction.
 func kvmWorks(cpuinfo string) bool {
 	flags := cpuFlags(cpuinfo)
 	return runtime.GOARCH != "amd64" || slices.Contains(flags, "vmx") || slices.Contains(flags, "svm")

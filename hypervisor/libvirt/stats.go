@@ -27,7 +27,8 @@ func (d *Driver) Stats(ctx context.Context, name string) (hypervisor.Stats, erro
 		if err != nil {
 			return err
 		}
-		numbers, blocks := map[string]uint64{}, map[any]string{} // "vda" has the fields that begin with "block.0."
+		// blocks maps a device such as "vda" to its field prefix, such as "block.0.".
+		numbers, blocks := map[string]uint64{}, map[any]string{}
 		for _, r := range records {
 			for _, p := range r.Params {
 				if n, ok := number(p.Value.I); ok {
@@ -41,7 +42,8 @@ func (d *Driver) Stats(ctx context.Context, name string) (hypervisor.Stats, erro
 			MemoryRSS: int64(numbers["balloon.rss"]) << 10}
 		for _, disk := range x.Devices.Disks {
 			at := blocks[disk.Target.Dev]
-			if _, counted := numbers[at+"rd.reqs"]; !counted { // libvirt omits what a busy emulator has not told
+			// Libvirt omits the statistics that a busy emulator has not reported.
+			if _, counted := numbers[at+"rd.reqs"]; !counted {
 				return fmt.Errorf("%w: the disk %s has no statistics now", hypervisor.ErrState, disk.Target.Dev)
 			}
 			s.Disks = append(s.Disks, hypervisor.DiskStats{

@@ -28,7 +28,7 @@ func (d *Driver) Variables(ctx context.Context, name string) ([]byte, error) {
 	if _, err := d.Get(ctx, name); err != nil {
 		return nil, err
 	}
-	// The firmware recovers from a store as it was at any instant, but not from a mix of two instants.
+	// Read until two reads agree: the firmware can recover from any point-in-time copy, but not from a torn one.
 	var last []byte
 	for range 5 {
 		store, err := readVariables(variablesPath(name))
@@ -64,7 +64,7 @@ func readVariables(path string) ([]byte, error) {
 	return store, err
 }
 
-// seedVariables gives a VM the variables of its description, unless the VM has a store.
+// seedVariables creates a VM's UEFI variable store from s.Boot.Variables, unless the VM already has one.
 func seedVariables(s *hypervisor.Spec) error {
 	path := variablesPath(s.Name)
 	if _, err := os.Lstat(path); err == nil || len(s.Boot.Variables) == 0 {

@@ -78,7 +78,7 @@ func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
 		Devices:       d.devicesXML(s),
 		SecLabel:      d.userLabel(s.Name),
 	}
-	if d.host.arch == "x86_64" { // as on EC2, an idle guest cannot suspend to RAM; other boards never offer that
+	if d.host.arch == "x86_64" { // as on EC2, an idle guest cannot suspend to RAM; other machine types never offer that
 		x.PM = &lx.DomainPM{SuspendToMem: &lx.DomainPMPolicy{Enabled: "no"}}
 	}
 	if partition := d.cfg.Cgroups.Partition(s.Account); partition != "" {
@@ -274,7 +274,7 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 	return x
 }
 
-// hasDirectIO reports whether all files of a disk can be opened past the host's page cache.
+// hasDirectIO reports whether all files of a disk can be opened with O_DIRECT, bypassing the host's page cache.
 func hasDirectIO(d *hypervisor.Disk) bool {
 	files := append([]string{d.Path}, d.Layers...)
 	if b := d.Backing; b != nil && b.Export == "" {

@@ -18,7 +18,7 @@ func nicIndex(s *hypervisor.Spec, mac string) int {
 	return slices.IndexFunc(s.NICs, func(n hypervisor.NIC) bool { return strings.EqualFold(n.MAC, mac) })
 }
 
-// changeDisk calls f with a disk in each description that has the disk.
+// changeDisk applies f to the disk with the given serial in both the VM's persistent and live specs.
 func (v *vm) changeDisk(serial string, f func(*hypervisor.Disk)) error {
 	err := fmt.Errorf("%w: disk %s", hypervisor.ErrNotFound, serial)
 	for _, s := range v.specs() {

@@ -15,7 +15,7 @@ import (
 
 // Host holds the VMs of one simulated host.
 type Host struct {
-	dir string // empty if the VMs end with the process
+	dir string // state directory; empty if VMs are not persisted
 
 	mu       sync.Mutex
 	vms      map[string]*vm
@@ -28,8 +28,8 @@ type vm struct {
 	Owner  string
 	State  hypervisor.State
 	Reason hypervisor.Reason
-	// Next describes the VM for its next start, and Live as it runs. Live is nil while the VM is off. Records
-	// share descriptions, so only those that specs returns may be changed.
+	// Next is the spec for the VM's next start, and Live the spec it is running with, or nil while it is off. Records
+	// share specs, so only the copies returned by specs may be modified.
 	Next, Live *hypervisor.Spec
 
 	events []hypervisor.Event // to be sent when this record replaces the previous record
@@ -38,7 +38,7 @@ type vm struct {
 // NewHost returns a host without VMs.
 func NewHost() *Host { return &Host{vms: map[string]*vm{}, watchers: map[*watcher]bool{}} }
 
-// OpenHost returns a host that also writes each VM to a file in dir, and that has the VMs of the files there. Only one
+// OpenHost returns a host that also writes each VM to a file in dir, and loads the VMs already saved there. Only one
 // host at a time may use the directory.
 func OpenHost(dir string) (*Host, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -58,7 +58,7 @@ func OpenHost(dir string) (*Host, error) {
 		}
 		if v := new(vm); json.Unmarshal(text, v) == nil && v.Next != nil && path == h.path(v.Next.Name) {
 			h.vms[v.Next.Name] = v
-		} else if err := os.Remove(path); err != nil { // an interrupted write, or a VM that a power failure has ended
+		} else if err := os.Remove(path); err != nil { // a partial file left by an interrupted write or a power failure
 			return nil, err
 		}
 	}
@@ -131,7 +131,8 @@ func cloneDisk(d hypervisor.Disk) hypervisor.Disk {
 	return d
 }
 
-// specs returns the descriptions that a change of devices applies to.
+// specs replaces Next and, if set, Live with private copies and returns them, so that the caller can modify their
+// devices.
 func (v *vm) specs() []*hypervisor.Spec {
 	if v.Next, v.Live = cloneSpec(v.Next), cloneSpec(v.Live); v.Live == nil {
 		return []*hypervisor.Spec{v.Next}
@@ -190,7 +191,7 @@ func (d *Driver) Watch(ctx context.Context) <-chan hypervisor.Event {
 	return w.events
 }
 
-// unwatch ends a watcher, unless it has ended already. The caller holds h.mu.
+// unwatch removes a watcher and closes its channel. It is idempotent. The caller holds h.mu.
 func (h *Host) unwatch(w *watcher) {
 	if h.watchers[w] {
 		delete(h.watchers, w)

@@ -22,8 +22,7 @@ type Export interface {
 	Size() int64
 	// Read fills p with the bytes at an offset.
 	Read(ctx context.Context, p []byte, offset int64) error
-	// Extent returns how many bytes from an offset on, from 1 to limit, are all data or all a hole. Holes read as
-	// zeros.
+	// Extent returns the length, from 1 to limit, of the data run or hole that starts at offset. Holes read as zeros.
 	Extent(ctx context.Context, offset, limit int64) (length int64, data bool, err error)
 }
 
@@ -39,7 +38,7 @@ type Writable interface {
 	Close() error
 }
 
-// Numbers of the protocol.
+// NBD protocol constants.
 const (
 	optionReplyMagic = 0x3e889045565a9
 	requestMagic     = 0x25609513
@@ -52,8 +51,8 @@ const (
 	cmdWrite, cmdFlush, cmdTrim                  = 1, 3, 4
 	chunkData, chunkBlockStatus, chunkError      = 1, 5, 1<<15 + 1
 
-	readOnly   = 3          // with "has flags"
-	readWrite  = 1 | 4 | 32 // with flush and trim
+	readOnly   = 3          // transmission flags HAS_FLAGS and READ_ONLY
+	readWrite  = 1 | 4 | 32 // HAS_FLAGS, SEND_FLUSH and SEND_TRIM
 	lastChunk  = 1
 	stateHole  = 1
 	errIO      = 5
@@ -64,7 +63,7 @@ const (
 // Limits of a connection.
 const (
 	maxOption      = 8 << 10
-	maxRequests    = 32 // at a time; more than qemu sends, so that the end of its connection is seen at once
+	maxRequests    = 32 // in-flight limit; above qemu's, so that a disconnect is noticed at once
 	maxData        = 32 << 20
 	maxNegotiation = time.Minute
 )

@@ -117,7 +117,7 @@ func (b *build) root(ctx context.Context, modules string) (*tree, error) {
 	text("etc/shells", 0o644, "/bin/sh\n")
 	text("etc/hostname", 0o644, "tiny\n")
 	text("etc/hosts", 0o644, "127.0.0.1 localhost\n::1 localhost\n")
-	// Name every service: a static program cannot load the library of another one.
+	// Configure every NSS database explicitly: a static binary cannot load other NSS modules.
 	text("etc/nsswitch.conf", 0o644, "passwd: files\ngroup: files\nshadow: files\nhosts: files dns\nservices: "+
 		"files\nprotocols: files\nnetworks: files\nethers: files\n")
 	text("etc/services", 0o644, "ssh 22/tcp\ndomain 53/udp\nhttp 80/tcp\nhttps 443/tcp\n")

@@ -84,7 +84,8 @@ func (b *build) bootSector() ([]byte, error) {
 	return mbr, nil
 }
 
-// bootPartition makes the FAT file system with mtools and syslinux. It uses those of the packages, not of the host.
+// bootPartition makes the FAT file system with mtools and syslinux. It uses the tools from the unpacked packages, not
+// the host's.
 func (b *build) bootPartition(ctx context.Context, path, kernel, initrd string) error {
 	fat := filepath.Join(b.work, "boot.fat")
 	f, err := os.Create(fat)

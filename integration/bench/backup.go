@@ -9,7 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// backupBodies is the number of 1 MiB objects to back up. A backup cannot read all of them during two measurements.
+// backupBodies is the number of 1 MiB objects to back up. It is large enough for the backup to outlast two
+// measurements.
 const backupBodies = 1024
 
 // runBackup measures how much a backup slows down requests. Measurements with and without a backup alternate, because

@@ -29,8 +29,8 @@ const (
 	blockSize   = 4 * kib
 )
 
-// startCeiling starts the server of ceilingFlag or relayFlag as a process of its own, so that its CPU time can be told
-// from that of the clients.
+// startCeiling starts the server selected by flag (ceilingFlag or relayFlag) in a separate process, so that its CPU
+// time can be measured apart from the clients'.
 func startCeiling(flag, dir string) (t *target, stop func(), err error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -81,7 +81,7 @@ func serveCeiling(dir string) error {
 	})
 }
 
-// ringLog is a file that is overwritten in a circle, without the page cache.
+// ringLog is a circular log file, written with direct I/O and group commit.
 type ringLog struct {
 	file *os.File
 
@@ -110,7 +110,7 @@ func newRingLog(dir string) (*ringLog, error) {
 	if _, err := unix.FcntlInt(f.Fd(), unix.F_SETFL, unix.O_DIRECT); err != nil {
 		return nil, fmt.Errorf("direct writes: %w", err)
 	}
-	// aligned
+	// Direct I/O needs aligned buffers, which mmap provides.
 	memory, err := unix.Mmap(-1, 0, 2*batchSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	for at := 0; err == nil && at < logSize; at += len(memory) {
 		_, err = f.Write(memory)

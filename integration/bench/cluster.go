@@ -14,10 +14,10 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// nodes returns all nodes of a target, which is the first of them.
+// nodes returns all nodes of the target's cluster, starting with t itself.
 func (t *target) nodes() []*target { return append([]*target{t}, t.others...) }
 
-// join starts one more node in a directory below opts.Dir. The first call founds the cluster.
+// join starts one more node in a directory below opts.Dir. The first call bootstraps the cluster.
 func (t *target) join(opts harness.Options) (err error) {
 	var token string
 	if t.server != nil {
@@ -73,7 +73,7 @@ func startMinIO(ctx context.Context, program, ip, dir string, count int) (_ *tar
 	var running []*exec.Cmd
 	stop = func() {
 		for _, cmd := range running {
-			_, _ = cmd.Process.Kill(), cmd.Wait() // reports the kill
+			_, _ = cmd.Process.Kill(), cmd.Wait() // Wait only reports the kill
 		}
 	}
 	var nodes []*target
@@ -90,7 +90,8 @@ func startMinIO(ctx context.Context, program, ip, dir string, count int) (_ *tar
 		nodes = append(nodes, &target{name: "minio", bucket: "bench", wire: to})
 		drives = append(drives, fmt.Sprint(to.Endpoint, dir, "/minio", i))
 	}
-	// Unless all drives are online, a cluster of MinIO refuses maintenance, and would write fewer fragments.
+	// Use the maintenance health check, which passes only once all drives are online. Before that, MinIO would write
+	// fewer fragments.
 	ready := "maintenance=true"
 	if count == 1 {
 		drives, ready = []string{dir + "/minio"}, ""

@@ -53,7 +53,8 @@ func (c *client) copy(bucket, from, to string, mtime int) error {
 	}
 	var result []byte
 	err := c.want(200, func(b []byte) error { result = append(result, b...); return nil })
-	if err == nil && !bytes.Contains(result, []byte("<CopyObjectResult")) { // a copy can fail after its status
+	// A copy can still fail after sending status 200.
+	if err == nil && !bytes.Contains(result, []byte("<CopyObjectResult")) {
 		err = fmt.Errorf("copy of %s: %s", from, result)
 	}
 	return err

@@ -11,19 +11,19 @@ import (
 	"github.com/aureole-cloud/aureole/integration/mysqltest"
 )
 
-// installation is a MySQL server and the clusters, usually one, that have their index there.
+// installation is a MySQL server and the clusters, usually one, that keep their object index in it.
 type installation struct {
 	name     string
 	database *mysqltest.Server
 	url      string // URL of the last cluster's database
 	nodes    []*target
-	idle     cpuTimes // in a second
+	idle     cpuTimes // CPU time used per second while idle
 }
 
 // cpuTimes is the CPU time of all nodes together and of the database, in microseconds.
 type cpuTimes struct{ nodes, database float64 }
 
-// runGrowth measures what more nodes and more objects cost with an external index.
+// runGrowth measures how performance scales with node count and object count when the object index is in MySQL.
 func runGrowth(ctx context.Context, c config, opts harness.Options) (err error) {
 	if c.selected("nodes") {
 		err = growNodes(ctx, c, opts, 1)
@@ -107,10 +107,10 @@ type workload struct {
 	request func(side int, c *client) error
 }
 
-// compare measures both installations in turns, after a round for warming up. It prints the medians, and the medians
-// of the ratios. The CPU time of the nodes is without their idle use.
+// compare measures both installations alternately, after a warm-up round. It prints the medians, and the medians of the
+// ratios. Idle CPU use is subtracted from the nodes' CPU time.
 func (p *pair) compare(ctx context.Context, c config, w workload) error {
-	var rounds [3][4][]float64 // by side, then the ratio; by column
+	var rounds [3][4][]float64 // indexed by installation (2 is their ratio), output column and round
 	for round := range c.rounds + 1 {
 		var got [2][4]float64
 		for turn := range p {

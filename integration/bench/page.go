@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// The page of performance, and the lines between which its results are.
+// The performance page in the docs, and the markers around its generated section.
 const (
 	pageFile  = "docs/explanation/performance.md"
 	pageBegin = "<!-- \"make bench WHAT=page\" writes from here. -->\n"

@@ -19,7 +19,7 @@ func rawDisk(dir string) error {
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
-	// rate appends pieces for two seconds, and returns how many it has synced per second.
+	// rate appends and syncs blocks of the given size for two seconds, and returns the syncs per second.
 	rate := func(size int) float64 {
 		piece, start, n := harness.Bytes(1, size), time.Now(), 0
 		for ; err == nil && time.Since(start) < 2*time.Second; n++ {

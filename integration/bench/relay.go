@@ -15,9 +15,10 @@ import (
 	"path/filepath"
 )
 
-// The relay is a server that does only what a large GET needs with the code 2+1 and TLS between the nodes: it reads a
-// file and computes its CRC, passes half of the file through TLS, and writes both halves to the client. It is a single
-// process, checks no signature, has no index, and never decodes parity. Sizes must be multiples of twice relayStep.
+// The relay is a baseline server that does only what a large GET needs with a 2+1 erasure code and TLS between the
+// nodes: it reads a file and computes its CRC, passes half of the file through TLS, and writes both halves to the
+// client. It is a single process, checks no signature, has no index, and never decodes parity. Sizes must be multiples
+// of twice relayStep.
 
 const relayFlag, relayStep = "serve-relay", 256 * kib
 
@@ -68,7 +69,8 @@ func (b batched) Read(p []byte) (int, error) {
 	return b.in.Read(p)
 }
 
-// everyOtherStep reads every second step of a file into buf, beginning at off, and calls send after each.
+// everyOtherStep reads every second relayStep-sized chunk of a file into buf, beginning at off, and calls send after
+// each.
 func everyOtherStep(name string, off int64, buf []byte, send func() error) error {
 	f, err := os.Open(name)
 	if err != nil {
@@ -86,7 +88,8 @@ func everyOtherStep(name string, off int64, buf []byte, send func() error) error
 	return err
 }
 
-// sendOddSteps represents the other node. Each request is a line with the name of a file.
+// sendOddSteps simulates the remote node, which serves a file's odd-numbered chunks. Each request is a line with a file
+// name.
 func sendOddSteps(raw net.Conn, config *tls.Config) (err error) {
 	conn, buf := tls.Server(raw, config), make([]byte, relayStep)
 	for names := bufio.NewScanner(conn); err == nil && names.Scan(); {

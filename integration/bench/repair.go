@@ -24,7 +24,7 @@ import (
 // The objects of runRepair have the size of the parts that the AWS CLI uploads.
 const repairObject = 8 * mib
 
-// runRepair measures the space and the degraded reads of erasure codes, and the repair after the loss of a node.
+// runRepair measures erasure coding: space overhead, degraded reads, and repair after a node is lost.
 func runRepair(ctx context.Context, c config, opts harness.Options) error {
 	for _, run := range []struct {
 		name           string
@@ -83,7 +83,8 @@ func (e *env) split(n int) (last []*target) {
 	return last
 }
 
-// degradedReads compares reads with all nodes and without as many nodes as the code has parity, in turns.
+// degradedReads compares read throughput on a healthy cluster with throughput when one node per parity fragment is
+// down. The two measurements alternate.
 func degradedReads(ctx context.Context, e *env) (err error) {
 	lost := e.split(len(e.target.nodes()) / 3)
 	defer func() { e.others = append(e.others, lost...) }()
@@ -116,7 +117,7 @@ func killNodes(lost ...*target) {
 	time.Sleep(3 * time.Second)
 }
 
-// failLast lets the repair begin for the node that split has taken out, as --device-timeout would.
+// failLast marks the device of the node removed by split as failed, as --device-timeout would, which starts the repair.
 func (e *env) failLast() error {
 	_, err := e.server.CLI("ring", "fail", strconv.Itoa(len(e.target.nodes())+1))
 	return err
@@ -124,7 +125,7 @@ func (e *env) failLast() error {
 
 func (e *env) sumMetric(name string) (sum float64) {
 	for _, n := range e.target.nodes() {
-		v, _ := n.server.Metric("aureole_repair_" + name) // a node that has ended fails the next request
+		v, _ := n.server.Metric("aureole_repair_" + name) // a dead node is noticed by the next request
 		sum += v
 	}
 	return sum
@@ -144,7 +145,7 @@ func (e *env) sent() (bytes []float64) {
 	return bytes
 }
 
-// cacheSegments reads the bodies of all nodes, so that they are in the page cache like the files of plainCopy.
+// cacheSegments reads every node's segment files, so that they are in the page cache like the files of plainCopy.
 func (e *env) cacheSegments() (err error) {
 	for _, n := range e.target.nodes() {
 		err = errors.Join(err, filepath.WalkDir(n.data[0], func(path string, _ fs.DirEntry, _ error) error {
@@ -197,8 +198,8 @@ func repairWithoutClients(ctx context.Context, e *env) error {
 	return errors.Join(err, failed)
 }
 
-// plainCopy sends files through TLS on loopback into new files, which it syncs, with one connection for each node.
-// It writes only the last of every fetches files.
+// plainCopy measures a baseline for repair speed. It sends files through TLS on loopback into new files, which it
+// syncs, with one connection for each node. For each file written, it downloads fetches files.
 func (e *env) plainCopy(ctx context.Context, size, count, fetches int) (sample, error) {
 	for n := range count {
 		if err := os.WriteFile(fmt.Sprint(e.dir, "/from", n), make([]byte, size), 0o600); err != nil {

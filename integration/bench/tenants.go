@@ -21,10 +21,12 @@ const (
 	byteQuota    = 2 << 30  // byte quota of tenant A
 	importSpace  = 64 << 20 // part of that quota, left free so that A's imports are not refused
 	floodClients = 64
-	// costClients make B's calls at once when their CPU time is measured. A single client would mostly wait, for the
-	// disk or for awshttp.DelayResponse, and the server's work for A's idle instances would count for its few calls.
+	// costClients is the number of concurrent clients used to measure the CPU cost of tenant B's calls. A single client
+	// would mostly wait, for the disk or for awshttp.DelayResponse, and the server's work for A's idle instances would
+	// be attributed to its few calls.
 	costClients = 8
-	// The goals: B's CPU beside a full A against alone, B's p99 beside a flood against without, and B's import.
+	// Limits on how much the noisy tenant A may affect the small tenant B: the factor by which B's CPU cost grows when
+	// A is at its quotas, the factor by which B's p99 grows when A floods the server, and the duration of B's import.
 	goalCPU, goalTail, goalImport = 1.2, 3.0, 2 * time.Second
 )
 
@@ -66,7 +68,7 @@ func (r *resident) object(method, key string, body []byte) tenant.Call {
 	return c
 }
 
-// calls returns everyday calls. page holds the parameters of the listings of EC2.
+// calls returns a typical mix of API calls. page holds the pagination parameters for the EC2 Describe calls.
 func (r *resident) calls(page string) []tenant.Call {
 	return []tenant.Call{
 		r.object("GET", "small", nil), r.object("PUT", "small", harness.Bytes(1, 4*kib)),
@@ -149,8 +151,8 @@ func (r *resident) flood(ctx context.Context) (stop func() (served, refused int6
 	}
 }
 
-// runTenants measures what a tenant A, who is full or who floods the server, does to a modest tenant B. It returns an
-// error if a goal is missed.
+// runTenants measures noisy-neighbor effects: how a tenant A that fills its quotas or floods the server affects a small
+// tenant B. It returns an error if a goal is missed.
 func runTenants(ctx context.Context, c config, opts harness.Options) error {
 	opts.Args = append(opts.Args, "--hypervisor", "test")
 	var b [2]*resident // alone on a server, and beside A on another
@@ -185,7 +187,7 @@ func runTenants(ctx context.Context, c config, opts harness.Options) error {
 	return errors.Join(missed, printMemory(a.target, "after the restart"))
 }
 
-// fillTenant creates A with its part of the default quotas.
+// fillTenant creates tenant A and fills c.percent of its default quotas.
 func fillTenant(ctx context.Context, c config, s *harness.Server) (*resident, error) {
 	start := time.Now()
 	a, err := newResident(ctx, s, "A", func(quota int) int { return max(1, quota*c.percent/100) })
@@ -221,7 +223,7 @@ func printMemory(t *target, when string) error {
 	return err
 }
 
-// compareCosts measures the CPU time of each of B's calls on both servers, in turns.
+// compareCosts measures the CPU time of each of B's calls alternately on the servers with and without A.
 func compareCosts(ctx context.Context, c config, b [2]*resident) error {
 	var missed []string
 	idle, before := 15*c.duration, [2]time.Duration{b[0].usage().CPU, b[1].usage().CPU}
@@ -259,7 +261,7 @@ func compareCosts(ctx context.Context, c config, b [2]*resident) error {
 	return nil
 }
 
-// compareTails measures the mix of B's calls without and with a flood of A, in turns.
+// compareTails measures B's tail latency, alternately with and without a flood of calls from A.
 func compareTails(ctx context.Context, c config, a, b *resident) (missed error) {
 	var ratios, imports []float64
 	var peak int64

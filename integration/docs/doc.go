@@ -1,7 +1,7 @@
 // Package docs runs the commands of the tutorial and of the how-tos, as they are written.
 //
 // All "sh" blocks of a page are one script for "bash -e". The script runs on a simulated host of its own, which has no
-// way to the internet, in a directory with a copy of examples. Comments in the page say what else it gets:
+// internet access, in a directory with a copy of examples. Comments in the page select the test environment:
 //
 //	(none)                       a server with simulated instances, and the variables of "aureole env"
 //	<!-- test: guests -->        the same with real guests, and the tiny image

@@ -11,7 +11,7 @@ const (
 	writes = HangWrites | FailWrites
 )
 
-// faulty applies the fault of a disk to the calls of the kernel. It passes on no interrupts.
+// faulty injects a Disk's current fault into FUSE requests. It ignores FUSE interrupts.
 type faulty struct {
 	fuse.RawFileSystem
 	d *Disk

@@ -1,8 +1,8 @@
 // Package faultfs gives tests disks: real file systems of a chosen size, and a FUSE file system in front of them that
 // hangs or fails on demand and counts seeks.
 //
-// A call that hangs cannot be interrupted, like a call to a real disk: a killed process ends only after [Disk.Set] has
-// ended the fault. The test's own process serves the file system, so the test should use [Disk.Backing] to look at
+// A call that hangs cannot be interrupted, like a call to a real disk: a killed process exits only after [Disk.Set] has
+// cleared the fault. The test's own process serves the file system, so the test should use [Disk.Backing] to look at
 // files.
 //
 // The package needs root. It is independent of the server.
@@ -82,9 +82,9 @@ func Fill(t testing.TB, dir string) (release func()) {
 	return release
 }
 
-// Disk shows a directory through FUSE. Set and Reads are safe for concurrent use.
+// Disk exposes a directory through FUSE, with fault injection. Set and Reads are safe for concurrent use.
 type Disk struct {
-	Backing string // has the files, and no faults
+	Backing string // underlying directory, unaffected by faults
 	Dir     string // where the disk is mounted
 	// Cached lets the kernel's page cache serve reads, so that the disk sees only what a real one would see. Otherwise
 	// every read meets the fault. It must be set before Mount.
@@ -130,8 +130,8 @@ func (d *Disk) Mount(t testing.TB, dir string) {
 	t.Cleanup(func() { d.Set(None); d.Unmount() })
 }
 
-// newServer keeps the connection to the kernel from child processes. go-fuse 2.12 lets them inherit it, and then the
-// file system does not end with the test's process.
+// newServer creates a FUSE server and marks its /dev/fuse descriptor close-on-exec. go-fuse 2.12 lets child processes
+// inherit it, and the file system would then outlive the test process.
 func newServer(files fuse.RawFileSystem, dir string, o *fuse.MountOptions) (*fuse.Server, error) {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
@@ -154,7 +154,7 @@ func (d *Disk) Unmount() {
 	}
 }
 
-// Set replaces the fault of the disk, also for the calls that hang.
+// Set replaces the disk's fault. Calls that are hanging are re-evaluated under the new fault.
 func (d *Disk) Set(f Fault) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -172,7 +172,7 @@ func (d *Disk) Reads() (r Reads) {
 	return r
 }
 
-// do makes a call, unless the fault of the disk is among those of kind.
+// do runs call, unless one of the faults in kind is active. It then returns EIO or blocks until the fault changes.
 func (d *Disk) do(kind Fault, call func() fuse.Status) fuse.Status {
 	for {
 		d.mu.Lock()

@@ -23,7 +23,7 @@ func (r *runner) gate(ctx context.Context, suites []tier.Suite) error {
 	return errors.Join(err, r.summarize(suites))
 }
 
-// tries returns the completed attempts that count for a suite on this commit.
+// tries returns a suite's completed attempts whose input files match this commit's.
 func (r *runner) tries(all []attempt, s tier.Suite) []attempt {
 	inputs := r.source.inputs(s)
 	return slices.DeleteFunc(slices.Clone(all), func(a attempt) bool {

@@ -80,7 +80,7 @@ func (q *searchQueue) next(running []tier.Suite) (tier.Suite, bool) {
 	return s, true
 }
 
-// finished drops a suite that has failed. A broken build would otherwise fill the disk with worktrees.
+// finished requeues a suite only if it passed. A broken build would otherwise fill the disk with worktrees.
 func (q *searchQueue) finished(s tier.Suite, result result) {
 	if result == passed {
 		q.waiting = append(q.waiting, s)

@@ -27,15 +27,16 @@ func Root() (string, error) {
 // Build returns the path of the server's binary. The make targets build the binary and name it in
 // AUREOLE_TEST_BINARY; under a bare "go test", Build builds it with the same flags.
 //
-// "go test" reuses a passed result until the test binary changes, or a file that the test process has looked at. What
-// a child process compiles is invisible to it, so Build looks at all sources of the server. (Go ignores files outside
+// "go test" reuses a passed result until the test binary changes, or a file that the test process has accessed. It does
+// not see the files that a child process compiles, so Build stats all sources of the server. (Go ignores files outside
 // the repository: use -count=1 if AUREOLE_TEST_BINARY names such a file.)
 func Build() (string, error) {
 	sources, err := sourcesOnce()
 	if err != nil {
 		return "", err
 	}
-	// The files are looked at in every call, because Go does not record what TestMain does before it runs the tests.
+	// Stat the files on every call, because the test cache does not track accesses made in TestMain before the tests
+	// run.
 	for _, path := range sources {
 		if _, err := os.Stat(path); err != nil {
 			return "", fmt.Errorf("source of the server: %w", err)

@@ -26,7 +26,8 @@ func EncryptFor(t *testing.T, certificate, text string) string {
 	return hex.EncodeToString(testutil.MustGet(rsa.EncryptPKCS1v15(rand.Reader, key, []byte(text)))(t))
 }
 
-// Bundle returns the files of a bundle by their names, for the certificates of a cloud and of a maker.
+// Bundle builds an AMI bundle, with its key encrypted for the certificates of the cloud and of the bundle's creator. It
+// returns the files by name.
 func Bundle(t *testing.T, name, kind string, content []byte, cloud, maker string) map[string][]byte {
 	var archive, packed bytes.Buffer
 	w, z := tar.NewWriter(&archive), gzip.NewWriter(&packed)

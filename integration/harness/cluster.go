@@ -48,7 +48,8 @@ func (c Cluster) Settled() bool {
 // Sound reports whether the cluster is settled, and has no problem with its nodes, stores and devices.
 func (c Cluster) Sound() bool {
 	for _, p := range c.Problems {
-		// "other" is, for example, a missing hypervisor. Symptoms outlast their causes.
+		// Ignore these kinds: "other" is, for example, a missing hypervisor, and the rest are symptoms that linger
+		// after their cause is fixed.
 		if !slices.Contains([]string{"other", "instance", "requests", "job", "queue"}, p.Kind) {
 			return false
 		}

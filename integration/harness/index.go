@@ -37,8 +37,8 @@ func IndexStore(t testing.TB) []string {
 	return []string{"AUREOLE_INDEX_STORE=" + databases.server.NewDatabase(t)}
 }
 
-// onIndex adds a database to the options if the environment asks for one, and the test has chosen neither a database
-// nor a cluster.
+// onIndex configures a MySQL object index if AUREOLE_TEST_INDEX requests one, and the test has chosen neither a
+// database nor a cluster.
 func onIndex(t testing.TB, opts Options) Options {
 	chosen := slices.ContainsFunc(slices.Concat(opts.Args, opts.Env), func(s string) bool {
 		name, _, _ := strings.Cut(s, "=")

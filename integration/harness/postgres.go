@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// Postgres is a database of Debian's PostgreSQL that archives by pgBackRest. The test must run as root.
+// Postgres is an instance of Debian's PostgreSQL that archives its WAL with pgBackRest. The test must run as root.
 type Postgres struct {
 	t              testing.TB
 	bin, dir, data string
@@ -89,7 +89,7 @@ pg1-path=%[3]s
 `, repository, p.dir, p.data), 0o644))
 }
 
-// Destroy ends the database at once, and deletes its files.
+// Destroy stops the database immediately, and deletes its files.
 func (p *Postgres) Destroy() {
 	if _, err := os.Stat(p.data + "/postmaster.pid"); err == nil {
 		p.run(p.bin+"/pg_ctl", "stop", "--mode", "immediate")

@@ -1,3 +1,2 @@
-// Package iamapi tests IAM of the real server by boto3 and Terraform's provider. It has no code of its own outside of
-// tests.
+// Package iamapi tests the real server's IAM API with boto3 and the Terraform provider. It has only tests.
 package iamapi

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// MaxPageBytes is the size from which a page must be divided. Aim at 20,000 or less.
+// MaxPageBytes is the size above which a documentation page must be split. Aim at 20,000 or less.
 const MaxPageBytes = 22_000
 
 // generatedPages consist mostly of tables that a program writes, and may be of any size.

@@ -23,12 +23,12 @@ var layers = map[string][]string{
 	"s3api":  {"s3api/...", "awshttp/...", "core/..."},
 	"ec2api": {"ec2api/...", "awshttp/...", "core/..."},
 	"awsapi": {"awsapi/...", "awshttp/...", "core/..."},
-	// Resource types are clients of all services.
+	// CloudFormation resource providers call all services.
 	"awsapi/cloudformation/provider": {"awsapi/...", "awshttp/...", "core/...", "ec2api/model"},
 	// Shared by the front ends: the HTTP server, signatures, and the Query protocol.
 	"awshttp": {"awshttp/...", "core/base/...", "core/resource/...", "core/identity/iam"},
 
-	// Within core, groups says who may import whom. These lines say what a package of core may import from outside.
+	// Imports within core are governed by groups. These entries list the packages outside core that each may import.
 	"core/base":            {},
 	"core/base/controller": {"storage/kv"},
 

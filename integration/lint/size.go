@@ -14,8 +14,8 @@ import (
 const (
 	// MaxColumns is the width of a line, where a tab has four columns.
 	MaxColumns = 120
-	// longLiteral is the length from which a string may pass MaxColumns, because dividing a document or a query would
-	// make it harder to read and to search for.
+	// longLiteral is the minimum length of a string literal that exempts its line from MaxColumns, because splitting a
+	// document or a query would make it harder to read and to search for.
 	longLiteral = 60
 )
 

@@ -32,8 +32,8 @@ func Comments(pkgs []*Package) []Finding {
 	return found
 }
 
-// Source finds violations inside files: too many lines, init functions, context.TODO, tests that skip themselves,
-// reads of the environment outside cmd, and front ends that ask the socket who the client is.
+// Source finds violations inside files: too many lines, init functions, context.TODO, tests that skip themselves, reads
+// of the environment outside cmd, and front ends that read the client's address or TLS state directly from the socket.
 func Source(pkgs []*Package) ([]Finding, error) {
 	var found []Finding
 	for _, p := range pkgs {

@@ -175,7 +175,7 @@ func Words(pkgs []*Package) ([]Finding, error) {
 	var found []Finding
 	fset := token.NewFileSet()
 	for _, p := range pkgs {
-		if p.Path() == "integration/lint" { // has the list
+		if p.Path() == "integration/lint" { // this package contains the word lists
 			continue
 		}
 		for _, name := range slices.Concat(p.Sources(), p.Tests()) {
@@ -224,7 +224,7 @@ func checkWords(file *ast.File, dns bool, report func(at token.Pos, what string)
 		}
 		switch n := n.(type) {
 		case *ast.BasicLit:
-			if n.Kind == token.STRING && strings.Contains(n.Value, " ") { // a message, and no name on the wire
+			if n.Kind == token.STRING && strings.Contains(n.Value, " ") { // a message, not a protocol identifier
 				check(n.Pos(), word.FindAllString(n.Value[1:len(n.Value)-1], -1), avoidEverywhere)
 			}
 		case *ast.Field:

@@ -116,7 +116,7 @@ func (c *conn) send(data []byte) {
 	c.out.changed.broadcast()
 }
 
-// CloseWrite is like that of [net.TCPConn].
+// CloseWrite half-closes the connection, like [net.TCPConn.CloseWrite].
 func (c *conn) CloseWrite() error {
 	c.n.mu.Lock()
 	defer c.n.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	latency        = 100 * time.Microsecond // the least; each connection gets up to three times as much
+	latency        = 100 * time.Microsecond // minimum one-way delay; a connection gets up to three times this
 	connectTimeout = 127 * time.Second      // Linux's default
 	firstFreePort  = 32768
 )
@@ -29,7 +29,7 @@ type Network struct {
 	conns     map[*conn]bool
 	ports     int // how many free ports were handed out
 	blocked   func(from, to netip.Addr) bool
-	changed   signal // changed of blocked
+	changed   signal // broadcast when blocked changes
 }
 
 // New returns a network in which all hosts reach each other.
@@ -119,7 +119,7 @@ type Host struct {
 // Host returns the host with an address.
 func (n *Network) Host(ip netip.Addr) Host { return Host{ip, n} }
 
-// resolve returns where an address leads from h. Loopback addresses and UNIX sockets lead to h itself.
+// resolve resolves an address as seen from h. Loopback addresses and UNIX sockets resolve to h itself.
 func (h Host) resolve(network, address string) (netip.AddrPort, error) {
 	if network == "unix" {
 		return netip.AddrPortFrom(h.IP, 0), nil
@@ -141,7 +141,7 @@ func listenerName(network, address string, at netip.AddrPort) string {
 	return at.String()
 }
 
-// Listen is like that of [net.ListenConfig], for "tcp" and "unix".
+// Listen is like [net.ListenConfig.Listen], for "tcp" and "unix".
 func (h Host) Listen(_ context.Context, network, address string) (net.Listener, error) {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
@@ -163,7 +163,7 @@ func (h Host) Listen(_ context.Context, network, address string) (net.Listener, 
 	return nil, &net.OpError{Op: "listen", Net: network, Addr: l.Addr(), Err: err}
 }
 
-// DialContext is like that of [net.Dialer], for "tcp" and "unix".
+// DialContext is like [net.Dialer.DialContext], for "tcp" and "unix".
 func (h Host) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	to, err := h.resolve(network, address)
 	if err != nil {
@@ -234,7 +234,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// SetDeadline is like that of [net.TCPListener].
+// SetDeadline is like [net.TCPListener.SetDeadline].
 func (l *listener) SetDeadline(t time.Time) error {
 	l.n.mu.Lock()
 	defer l.n.mu.Unlock()

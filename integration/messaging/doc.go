@@ -1,2 +1,2 @@
-// Package messaging runs foreign clients against SQS and SNS, and measures queues. It has only tests.
+// Package messaging runs third-party clients against SQS and SNS, and benchmarks queues. It has only tests.
 package messaging

@@ -1,6 +1,6 @@
 // Package model is the randomized, model-based test across services.
 //
-// A history runs a cluster of three nodes, a paired region and a remote tier under package cloudtest, with default
+// Each run starts a cluster of three nodes, a paired region and a remote tier under package cloudtest, with default
 // settings. Tenants and an operator work concurrently, while nodes are partitioned, restarted and replaced. The model
 // knows only what clients were told, and shares no code with the server. It checks five invariants:
 //

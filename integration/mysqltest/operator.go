@@ -72,8 +72,9 @@ func (v *Vitess) includes(t testing.TB, machine, other int) bool {
 	return v.Run(t, "sql", machine, "SELECT WAIT_FOR_EXECUTED_GTID_SET('"+commits+"', 2)") == "0"
 }
 
-// Reshard splits the shard "-80" or "80-" and returns the new shards. It moves the traffic forth, back and forth, calls
-// switched after each move, and turns the old tablets off. A cluster can be resharded once.
+// Reshard splits the shard "-80" or "80-" and returns the new shards. It moves the traffic to the new shards, back, and
+// to the new shards again, calls switched after each move, and turns the old tablets off. A cluster can be resharded
+// once.
 func (v *Vitess) Reshard(t testing.TB, shard string, switched func()) []string {
 	t.Helper()
 	halves := map[string][]string{"-80": {"-40", "40-80"}, "80-": {"80-c0", "c0-"}}[shard]

@@ -16,7 +16,7 @@ import (
 
 const vitessBridge, vitessNet = "aureole-vitess", "198.19.249"
 
-// Vitess is a cluster of cmd/aureole/vitess.sh, which describes its machines: two shards of three tablets, and two
+// Vitess is a cluster run by cmd/aureole/vitess.sh, which describes its machines: two shards of three tablets, and two
 // vtgates. It needs root and 3 GB of memory. A machine can run one such cluster at a time.
 type Vitess struct {
 	// URLs are for --index-store. Each prefers another vtgate, machine 2 or 3, and falls back to the other.

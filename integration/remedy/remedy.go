@@ -17,7 +17,7 @@ const (
 		Create Decode Decrypt Describe Detect Encrypt Enter Execute Exit Export Filter Generate Get Import Label List
 		Lock Lookup Monitor Publish Re Reboot Receive Record Register Request Restore Resume Resync Rollback Rotate Run
 		Send Sign Signal Simulate Start Subscribe Tag Test Unmonitor Upload Validate Verify`
-	// With these verbs, the subject decides.
+	// Actions with these verbs qualify only if their name matches remedySubject.
 	settingVerbs  = `Apply Attach Change Enable Modify Put Replace Set Update`
 	remedySubject = `(User|Group|Role|Key|Resource|Retention)Policy$|PolicyVersion|Boundary|PublicAccess|Password$|` +
 		`LoginProfile|AccessKey|PublicKey|Credential|SigningCertificate|SecurityGroup(s|Rules)|NetworkAcl|` +

@@ -12,7 +12,8 @@ import (
 // cpuTime is the user and system time of "go test" and its descendants.
 type cpuTime struct{ total, compiling, linking time.Duration }
 
-// running includes the servers and clients that tests start, and the go command itself.
+// running returns the CPU time not spent compiling or linking. It includes the servers and clients that tests start,
+// and the go command itself.
 func (c cpuTime) running() time.Duration { return c.total - c.compiling - c.linking }
 
 // runGoTest runs "go test" and adds its CPU time to the report. The go command's action graph has the time of every

@@ -114,7 +114,7 @@ func (r *report) add(e event) {
 		r.tests = append(r.tests, timing{pkg + " " + test, e.Elapsed})
 		if e.Action == "pass" {
 			r.passed++
-		} else { // also a skip: a test that does not run shows nothing
+		} else { // a skipped test counts as a failure
 			r.failed = append(r.failed, pkg+" "+test)
 			r.reasons = append(r.reasons, fmt.Sprintf("\n%s began with:\n%.600s\n", test, output))
 		}

@@ -1,5 +1,5 @@
-// Package tenant acts as one account of a server, for tests and benchmarks of what one account does to another. It
-// makes calls of all protocols without retries and at little cost to the client, and fills an account with resources.
+// Package tenant acts as one account of a server, for tests and benchmarks of tenant isolation. It makes calls of all
+// protocols without retries and at little cost to the client, and fills an account with resources.
 package tenant
 
 import (
@@ -107,7 +107,7 @@ func (c *Client) Do(call Call) (Body, error) {
 // Body is a document in XML or JSON.
 type Body []byte
 
-// Text returns the text of the first element or string member that has a name, or "".
+// Text returns the text of the first element or JSON string field with the given name, or "".
 func (b Body) Text(name string) string {
 	for _, marks := range [][2]string{{"<" + name + ">", "<"}, {`"` + name + `":"`, `"`}} {
 		if _, rest, ok := bytes.Cut(b, []byte(marks[0])); ok {
@@ -118,7 +118,7 @@ func (b Body) Text(name string) string {
 	return ""
 }
 
-// Texts returns the texts of all elements or string members that have a name, in the order of the document.
+// Texts returns the texts of all elements or JSON string fields with the given name, in the order of the document.
 func (b Body) Texts(name string) (all []string) {
 	for _, marks := range [][2]string{{"<" + name + ">", "<"}, {`"` + name + `":"`, `"`}} {
 		for _, rest := range strings.Split(string(b), marks[0])[1:] {

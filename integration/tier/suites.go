@@ -9,7 +9,8 @@ import (
 // MaxMinutes is the time limit of a suite in the release gate. Split a suite that comes close to it.
 const MaxMinutes = 90
 
-// Suite is one invocation of make in the release gate ("make test-all") or in the search ("make search").
+// Suite is one invocation of make in the release gate ("make test-all") or in the randomized bug search ("make
+// search").
 type Suite struct {
 	Name    string
 	Minutes int     // expected wall time on two cores

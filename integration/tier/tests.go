@@ -20,7 +20,7 @@ type Test struct {
 	Package          string // import path relative to the module
 	File, Name       string
 	Tag              string // tag of the first tier that builds the file, or NoTier
-	StartsGoroutines bool   // by a go statement or a method Go in the function itself
+	StartsGoroutines bool   // the function itself contains a go statement or calls a Go method
 }
 
 // Find returns the tests of the module in fsys, whatever their build tags are.

@@ -14,8 +14,8 @@ import (
 type Tier struct {
 	Target string
 	Tag    string // build tag of the tier's test files; "" if they have none
-	About  string // what the tier has and needs, for the summary of a run that leaves it out
-	Steps  []Step // what integration/runtests does; nil if the Makefile has the commands
+	About  string // contents and requirements, printed by runs that omit the tier
+	Steps  []Step // steps for integration/runtests; nil if the Makefile has the commands
 }
 
 // Step is a run of "go test", or of another command.

@@ -18,8 +18,8 @@ type Chunked struct {
 	Tamper func(frames [][]byte) [][]byte
 }
 
-// SignChunked makes r carry c in one of the streaming forms, which r.SHA256 names, and signs it. Content-Length is
-// that of the framed body.
+// SignChunked sets r's body to the aws-chunked encoding of c, in the streaming mode named by r.SHA256, and signs r.
+// Content-Length includes the framing.
 func (s *Signer) SignChunked(r *Request, c Chunked, now time.Time) {
 	signedChunks := r.SHA256 != UnsignedTrailer
 	r.Set("X-Amz-Decoded-Content-Length", fmt.Sprint(len(c.Payload)))

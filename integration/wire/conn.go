@@ -25,7 +25,7 @@ type Target struct {
 	CAFile   string
 	Access   string
 	Secret   string
-	Token    string // session token of a session
+	Token    string // session token, for temporary credentials
 	Region   string
 	Service  string // "" is s3
 

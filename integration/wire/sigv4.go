@@ -16,7 +16,7 @@ import (
 type Signer struct {
 	Access, Secret, Region string
 	Service                string // "" is s3
-	Token                  string // session token of a session
+	Token                  string // session token, for temporary credentials
 
 	day   string
 	key   []byte

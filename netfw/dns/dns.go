@@ -50,7 +50,7 @@ const (
 	// maxPublicUDPSize limits what a question with a forged source can make a public server send.
 	maxPublicUDPSize = 1232
 
-	lookupRate, lookupBurst = 20, 100 // calls of PublicNames.Balancers that may ask another machine, per second
+	lookupRate, lookupBurst = 20, 100 // per-second limit on name lookups that may query another node
 )
 
 // Sockets holds the sockets that a resolver listens on.
@@ -168,7 +168,7 @@ func (s *Server) serve(w dns.ResponseWriter, q *dns.Msg) {
 		_ = w.WriteMsg(new(dns.Msg).SetRcode(q, dns.RcodeRefused))
 		return
 	}
-	from, _ := netip.ParseAddrPort(w.RemoteAddr().String()) // the kernel's
+	from, _ := netip.ParseAddrPort(w.RemoteAddr().String()) // the kernel supplies this address, so it always parses
 	m := s.resolve(q, w, from.Addr(), 0)
 	if udp && s.upstream == nil {
 		m.Truncate(min(maxResponseSize(q), maxPublicUDPSize))

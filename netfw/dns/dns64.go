@@ -7,8 +7,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// synthesize returns m, the response to q, unless m indicates that a name has no IPv6 address. Then it returns a
-// response with addresses that it derives from those of IPv4 (RFC 6147). A client that validates signatures itself gets
+// synthesize implements DNS64 (RFC 6147). If m, the response to q, shows that a name has no AAAA records, it returns a
+// response with addresses derived from the A records. Otherwise, or if the client validates DNSSEC itself, it returns
 // m.
 func (s *Server) synthesize(q, m *dns.Msg, w dns.ResponseWriter) *dns.Msg {
 	isAAAA := func(r dns.RR) bool { return r.Header().Rrtype == dns.TypeAAAA }

@@ -11,14 +11,14 @@ import (
 // Message is a DNS message.
 type Message = dns.Msg
 
-// Hosted returns what the tenants' zones have for a question: the code, the flag for authority and the sections. It
-// returns nil if no zone that the client sees has the name. It follows no CNAME. An error becomes SERVFAIL. mayAsk is
-// as for PublicNames.Balancers.
+// Hosted looks up a question in the tenants' hosted zones, and returns the response code, authoritative flag and record
+// sections. It returns nil if no zone visible to the client has the name. It does not follow CNAMEs. An error becomes
+// SERVFAIL. For mayAsk, see PublicNames.Balancers.
 type Hosted func(ctx context.Context, name string, qtype uint16, from Client, mayAsk func() bool) (*Message, error)
 
-const maxCNAMEs = 8 // in a chain
+const maxCNAMEs = 8 // maximum length of a CNAME chain
 
-// hosted fills the response m from the tenants' zones, and reports whether they have decided the question.
+// hosted fills the response m from the tenants' zones, and reports whether m is now final.
 func (s *Server) hosted(m *dns.Msg, z *Zone, name string, from netip.Addr) bool {
 	if z.Public.Hosted == nil || z.Network == "" && z.Domain != "" && strings.HasSuffix("."+name, "."+z.Domain) {
 		return false
@@ -36,7 +36,7 @@ func (s *Server) hosted(m *dns.Msg, z *Zone, name string, from netip.Addr) bool 
 		m.Rcode = dns.RcodeServerFailure
 		return true
 	}
-	// An instance keeps the name of its address unless a zone gives another.
+	// An instance's default PTR record applies unless a hosted zone overrides it.
 	if a, _ := reverse(name); found == nil || len(found.Answer) == 0 && z.Addrs[a] != "" {
 		return false
 	}

@@ -23,7 +23,7 @@ type PublicNames struct {
 	Hosted    Hosted // may be nil
 }
 
-// Client describes who asks. Network is empty for a client outside the networks.
+// Client identifies the sender of a query. Network is empty for a client outside the networks.
 type Client struct {
 	Network string
 	Addr    netip.Addr
@@ -64,7 +64,7 @@ func (s *Server) addresses(z *Zone, name string, from netip.Addr) ([]netip.Addr,
 	return addrs, ok, nil
 }
 
-// publicConnections is the number of TCP connections that a server of ListenPublic has at a time.
+// publicConnections is the maximum number of concurrent TCP connections to a ListenPublic server.
 const publicConnections = 32
 
 // ListenPublic returns a server for clients outside the networks, at a UDP and a TCP port. It answers questions about

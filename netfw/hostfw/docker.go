@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// dockerUser is the chain that Docker leaves to others. No reboot keeps its rules.
+// dockerUser is the iptables chain that Docker reserves for user rules. Its rules do not survive a reboot.
 const dockerUser = "DOCKER-USER"
 
 func iptablesCommands() []string {
@@ -23,7 +23,7 @@ func iptablesCommands() []string {
 	return []string{"iptables", "ip6tables"}
 }
 
-// filterRules lists the table filter by iptables or ip6tables. A host without the command has no such rules.
+// filterRules lists the filter table with iptables or ip6tables. A host without the command has no such rules.
 func filterRules(ctx context.Context, command string) (string, error) {
 	rules, err := run(ctx, "", command, "-w", "-S")
 	if errors.Is(err, exec.ErrNotFound) {
@@ -43,8 +43,8 @@ func rulesOf(listing, chain string) (rules []string) {
 }
 
 // dockerRules returns the rules of the server's chain. They keep guests from the ports that containers do not publish,
-// as Docker's own policy does. listing shows Docker's bridges, which may have any name. Those with a usual name are
-// closed from their first moment.
+// as Docker's own policy does. listing shows Docker's bridges, which may have any name. Bridges with Docker's default
+// names are blocked as soon as they are created.
 func (f Firewalls) dockerRules(listing string, links []net.Interface) []string {
 	usual, bridge := regexp.MustCompile(`^br-[0-9a-f]{12}$`), regexp.MustCompile(`^br-[\w.-]+$`)
 	var named []string
@@ -65,14 +65,14 @@ func (f Firewalls) dockerRules(listing string, links []net.Interface) []string {
 	return append(rules, from+" -j ACCEPT")
 }
 
-// sameRule compares rules by their interfaces and targets. Another iptables may list the rest differently, and each
-// change would then cause the next.
+// sameRule compares rules by their interfaces and targets. Other iptables versions may print the rest differently, and
+// comparing it would cause an endless loop of rewrites.
 func sameRule(a, b string) bool {
 	essence := regexp.MustCompile(`(?:^| )-[ioj] \S+`)
 	return slices.Equal(essence.FindAllString(a, -1), essence.FindAllString(b, -1))
 }
 
-// openDocker leads from DOCKER-USER to a chain of the server, after the operator's own rules.
+// openDocker installs the server's chain and a jump to it from DOCKER-USER, after the operator's own rules.
 func (f Firewalls) openDocker(ctx context.Context) (changed bool, _ error) {
 	links, err := net.Interfaces()
 	if err != nil {
@@ -94,7 +94,8 @@ func (f Firewalls) openDocker(ctx context.Context) (changed bool, _ error) {
 			script = append(script, "-A "+f.label()+" "+rule)
 		}
 		if !slices.Contains(users, jump) {
-			before := slices.Index(append(users, "-j RETURN"), "-j RETURN") // Docker before 28 ends the chain so
+			// Docker before version 28 ends the chain with RETURN.
+			before := slices.Index(append(users, "-j RETURN"), "-j RETURN")
 			script = append(script, fmt.Sprintf("-I %s %d %s", dockerUser, before+1, jump))
 		}
 		if err := restore(ctx, command, script); err != nil {
@@ -122,7 +123,7 @@ func (f Firewalls) removeDocker(ctx context.Context) (failed error) {
 	return failed
 }
 
-// restore changes the table filter in one transaction.
+// restore changes the filter table in one transaction.
 func restore(ctx context.Context, command string, script []string) error {
 	_, err := run(ctx, "*filter\n"+strings.Join(script, "\n")+"\nCOMMIT\n", command+"-restore", "-w", "--noflush")
 	return err

@@ -56,7 +56,8 @@ func (f Firewalls) openFirewalld(ctx context.Context) (changed bool, _ error) {
 	if !changed {
 		return false, nil
 	}
-	// A reload of settings with a mistake, be it the operator's, would leave firewalld in its failed state.
+	// Check first: reloading an invalid configuration, even if the mistake is the operator's, would leave firewalld in
+	// its failed state.
 	if _, err = run(ctx, "", "firewall-cmd", "--check-config"); err != nil {
 		return false, err
 	}
@@ -64,7 +65,7 @@ func (f Firewalls) openFirewalld(ctx context.Context) (changed bool, _ error) {
 	return err == nil, err
 }
 
-// write replaces the file in one step, so that no power failure leaves firewalld a part of it.
+// write replaces the file atomically, so that a power failure cannot leave a partial file.
 func (w file) write() error {
 	if err := os.MkdirAll(filepath.Dir(w.path), 0o750); err != nil {
 		return err
@@ -83,7 +84,7 @@ func (w file) write() error {
 func (f Firewalls) removeFirewalld(ctx context.Context) error {
 	removed := false
 	for _, w := range slices.Backward(f.firewalldFiles()) { // the policies refer to the zone
-		for _, suffix := range []string{"", ".new", ".old"} { // firewalld makes the last when it changes a file
+		for _, suffix := range []string{"", ".new", ".old"} { // firewalld creates .old when it changes a file
 			err := os.Remove(w.path + suffix)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err

@@ -36,7 +36,7 @@ type Mode string
 
 // The modes. The empty mode means Off.
 const (
-	Open  Mode = "open"  // open the way, and report if packets do not pass
+	Open  Mode = "open"  // add rules for guest traffic, and report if it is still blocked
 	Check Mode = "check" // only report
 	Off   Mode = "off"
 )
@@ -70,10 +70,10 @@ type Firewalls struct {
 // uplinks returns the pattern for the names of uplinks, as all three programs write it.
 func (f Firewalls) uplinks() string { return f.Prefix + "u+" }
 
-// label returns the name of what the server adds to a firewall.
+// label returns the name of the chain, zone or rule comment that the server adds to a firewall.
 func (f Firewalls) label() string { return "aureole-" + f.Prefix }
 
-// Probe returns the ways on which packets of guests do not pass the host.
+// Probe sends test packets and returns the paths on which the host drops guest traffic.
 func (f Firewalls) Probe(ctx context.Context, ipv6 bool) ([]link.Way, error) {
 	return link.ProbeForwarding(ctx, f.Prefix+"u", f.Prefix, ipv6)
 }
@@ -90,13 +90,13 @@ func Active(ctx context.Context) (all []Program, _ error) {
 	table := nft.New("firewalld", 0)
 	defer table.Close()
 	exists, tableErr := table.Exists()
-	if exists || strings.Contains(rules, "-N FORWARD_POLICIES") { // the latter with its backend iptables
+	if exists || strings.Contains(rules, "-N FORWARD_POLICIES") { // the chain exists with firewalld's iptables backend
 		all = append(all, Firewalld)
 	}
 	return all, errors.Join(err, tableErr)
 }
 
-// open opens the way through the firewall of a program, and reports whether that has changed anything.
+// open allows guest traffic in one program's firewall, and reports whether it changed anything.
 func (f Firewalls) open(ctx context.Context, p Program) (changed bool, err error) {
 	switch p {
 	case Docker:
@@ -108,7 +108,8 @@ func (f Firewalls) open(ctx context.Context, p Program) (changed bool, err error
 	}
 }
 
-// Remove takes back all that a server with the prefix has added to the firewalls, whether their programs run or not.
+// Remove deletes everything that a server with the prefix has added to the firewalls, whether their programs run or
+// not.
 func (f Firewalls) Remove(ctx context.Context) error {
 	return errors.Join(f.removeUFW(ctx), f.removeFirewalld(ctx), f.removeDocker(ctx))
 }

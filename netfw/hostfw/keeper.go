@@ -19,7 +19,8 @@ const (
 	legacyInterval = time.Minute
 )
 
-// Keeper keeps the way open, and knows whether packets pass. Its methods are safe for concurrent use.
+// Keeper keeps the host's firewalls open for guest traffic. It works in rounds, each of which adds missing rules and
+// probes whether packets pass. Its methods are safe for concurrent use.
 type Keeper struct {
 	firewalls Firewalls
 	mode      Mode
@@ -29,8 +30,8 @@ type Keeper struct {
 	problem   atomic.Pointer[string]
 
 	// Only Run uses the rest.
-	opened   map[Program]bool  // since the firewall manager became active
-	reopened bool              // since packets last passed
+	opened   map[Program]bool  // firewalls opened since they last became active
+	reopened bool              // the rules were re-added since the last successful probe
 	failures map[string]string // the last error of each step
 }
 
@@ -103,7 +104,7 @@ func (k *Keeper) wait(ctx context.Context, again <-chan time.Time) {
 	}
 }
 
-// round opens the way and sends a probe. It returns false if a step has failed.
+// round adds missing firewall rules and sends a probe. It returns false if a step has failed.
 func (k *Keeper) round(ctx context.Context) bool {
 	active, err := Active(ctx)
 	ok := k.note(ctx, "list", "cannot list the host's firewalls", err)
@@ -138,8 +139,8 @@ func (k *Keeper) round(ctx context.Context) bool {
 	return ok
 }
 
-// openAll opens the way through the active programs. ufw and firewalld are slow and store their rules, so they are
-// asked only once.
+// openAll allows guest traffic in all active firewalls. ufw and firewalld are slow and store their rules, so they are
+// configured only once.
 func (k *Keeper) openAll(ctx context.Context, active []Program) bool {
 	ok := true
 	for _, p := range active {

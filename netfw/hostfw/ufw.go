@@ -22,7 +22,7 @@ func (f Firewalls) ufwRules() []string {
 	return rules
 }
 
-// setUFW makes the given rules, and no others, those with the server's comment. ufw stores them. A rule that the
+// setUFW reconciles the ufw rules tagged with the server's comment to match want. ufw persists them. A rule that the
 // operator has added already stays the operator's, even if that rule denies.
 func (f Firewalls) setUFW(ctx context.Context, want []string) (changed bool, _ error) {
 	listing, err := run(ctx, "", "ufw", "show", "added")

@@ -50,7 +50,7 @@ type Instance struct {
 	HostID             string
 	Domain             string // amazonaws.com
 
-	// EC2 has none of the following.
+	// The next three fields are Aureole extensions.
 	Endpoint string                 // URL of the API
 	CABundle func() ([]byte, error) // returns the certificates that clients of Endpoint must trust
 	Volumes  map[string]string      // id -> the device name that the volume was attached by

@@ -64,7 +64,7 @@ func addrs(all []netip.Addr) string { return joined(all, netip.Addr.String) }
 
 func prefixes(all []netip.Prefix) string { return joined(all, netip.Prefix.String) }
 
-// metadata returns the tree below the version in the path.
+// metadata returns the tree served under each version prefix, such as /latest/.
 func (i *Instance) metadata(id *Identity, withToken bool) tree {
 	t := tree{}
 	const m = "meta-data/"

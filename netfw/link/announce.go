@@ -23,9 +23,9 @@ const (
 // or zero if none has since this host did.
 type MovedFunc func(addr netip.Addr, claimed time.Time) bool
 
-// Announcer attracts the packets for some addresses to this host, by ARP (RFC 826, RFC 5227) and neighbour discovery.
-// The process replies, not the kernel, so that a host whose process is dead does not claim addresses that have moved.
-// It is safe for concurrent use.
+// Announcer advertises a set of addresses as belonging to this host, by ARP (RFC 826, RFC 5227) and neighbour
+// discovery. The process replies, not the kernel, so that a host whose process is dead does not claim addresses that
+// have moved. It is safe for concurrent use.
 type Announcer struct {
 	mayHaveMoved MovedFunc
 	done         context.Context
@@ -68,7 +68,7 @@ func (a *Announcer) Hold(want map[netip.Addr]int) (failed error) {
 			failed = fmt.Errorf("announce %s: %w", addr, err)
 		} else {
 			a.held[addr] = index
-			if a.claimed[addr].IsZero() { // another interface wins no address back
+			if a.claimed[addr].IsZero() { // changing links must not take an address back from another host
 				fresh = append(fresh, addr)
 			}
 		}
@@ -79,7 +79,7 @@ func (a *Announcer) Hold(want map[netip.Addr]int) (failed error) {
 	return failed
 }
 
-// listen opens a socket, unless it is open or the link is no Ethernet. The caller holds the lock.
+// listen opens a socket, unless it is open or the link is not Ethernet. The caller holds the lock.
 func (a *Announcer) listen(k socketKey) error {
 	if a.sockets[k] != nil {
 		return nil
@@ -101,7 +101,7 @@ func (a *Announcer) listen(k socketKey) error {
 	return nil
 }
 
-// claim returns the socket on which an address is to be announced, or nil.
+// claim clears another host's claim on an address, and returns the socket to announce it on, or nil.
 func (a *Announcer) claim(addr netip.Addr) announceSocket {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -109,6 +109,7 @@ func (a *Announcer) claim(addr netip.Addr) announceSocket {
 	return a.sockets[socketKey{a.held[addr], addr.Is6()}]
 }
 
+// serve replies to requests for held addresses on one link, and records when another host announces one of them.
 func (a *Announcer) serve(s announceSocket, index int) {
 	for a.done.Err() == nil {
 		addr, reply := s.read(a.done)

@@ -27,19 +27,20 @@ func BalancerMAC(a netip.Addr, slot int) [6]byte {
 type ProxyInterface struct {
 	Link         string
 	MAC          net.HardwareAddr
-	Addrs        []netip.Addr // one of IPv4, and perhaps one of IPv6
+	Addrs        []netip.Addr // one IPv4 address, and optionally one IPv6 address
 	MTU, PathMTU int
 }
 
-// EnsureBalancer makes a namespace, which must have its rules, a guest of the network's namespace n. A packet leaves by
-// the interface that has its source address. EnsureBalancer returns the links that take the places of the guest's taps.
+// EnsureBalancer attaches a load balancer's namespace, own, to the network's namespace n with veth pairs. own must
+// already have its firewall rules. A packet leaves by the interface that has its source address. EnsureBalancer returns
+// the links that stand in for taps.
 func (n *Namespace) EnsureBalancer(own *Namespace, nics []ProxyInterface) (taps []netlink.Link, _ error) {
 	var addrs []netip.Addr
 	for _, c := range nics {
 		addrs = append(addrs, c.Addrs...)
 	}
 	err := errors.Join(own.EnsureName(), own.EnsureLocal(addrs), own.Do(func() error {
-		// Keeps the waiting connections when a proxy takes over from another. Linux has it since 5.14.
+		// Keeps the accept queue when a proxy takes over from another. Linux has it since 5.14.
 		_ = set([]Sysctl{{"ipv4/tcp_migrate_req", "1"}})
 		return set([]Sysctl{
 			{"ipv6/conf/default/disable_ipv6", "1"}, {"ipv4/ip_forward", "0"},
@@ -70,7 +71,8 @@ func (n *Namespace) EnsureBalancer(own *Namespace, nics []ProxyInterface) (taps 
 		func(r netlink.Rule) string { return fmt.Sprint(r.Src, r.Table) }, own.Handle.RuleDel, own.Handle.RuleAdd))
 }
 
-// routeBySource gives a link a table with default routes, and returns the rules that lead its addresses there.
+// routeBySource sets up source-based routing: it creates a routing table with default routes over l, and returns the
+// policy rules that select it for c's addresses.
 func (n *Namespace) routeBySource(l netlink.Link, c ProxyInterface) (rules []netlink.Rule, err error) {
 	index, routers := l.Attrs().Index, []Host{{Addr: hostEnd}}
 	if slices.ContainsFunc(c.Addrs, netip.Addr.Is6) {

@@ -134,7 +134,7 @@ func (c Connection) encode() ([]byte, error) {
 		ae.Uint32(nl.CTA_MARK, binary.NativeEndian.Uint32(c.Balancer.AsSlice()))
 	}
 	status := uint32(ctConfirmed | ctSeenReply)
-	// The kernel never evicts an assured entry. It assures the others itself, when further packets come.
+	// The kernel never evicts an assured entry. It marks the other entries assured itself once more packets arrive.
 	if c.Protocol == unix.IPPROTO_TCP && c.State >= nl.TCP_CONNTRACK_ESTABLISHED {
 		status |= ctAssured
 	}

@@ -83,8 +83,8 @@ func (p Packet) Reply(data []byte) Packet {
 // Options of neighbour discovery. Each is followed by its length in units of 8 bytes.
 const optionSourceMAC, optionTargetMAC, optionMTU = 1, 2, 5
 
-// NeighbourAdvertisement returns the message that a router with a MAC takes the packets for target. The message is
-// unsolicited if to is a multicast address.
+// NeighbourAdvertisement returns a message that advertises mac, a router, as the link-layer address of target. The
+// message is unsolicited if to is a multicast address.
 func NeighbourAdvertisement(target netip.Addr, mac net.HardwareAddr, to netip.Addr) Packet {
 	const router, solicited, override = 0x80, 0x40, 0x20
 	header := []byte{byte(ipv6.ICMPTypeNeighborAdvertisement), 0, 0, 0, router | override, 0, 0, 0}

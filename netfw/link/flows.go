@@ -43,7 +43,8 @@ const (
 // if addresses are translated.
 type Flow struct {
 	Src, Dst, ReplySrc, ReplyDst netip.Addr
-	// Assured indicates that both ends have taken part. When its table is full, the kernel evicts only other flows.
+	// Assured is conntrack's ASSURED flag: both ends have taken part in the connection. When the table is full, the
+	// kernel evicts only flows without it.
 	Assured bool
 	// Balancer is the address of the network load balancer that the flow passes, if any. In the host's namespace, it
 	// has no meaning.
@@ -149,7 +150,8 @@ func (t *FlowTable) delete(all []netlink.Message) error {
 		switch {
 		case errors.Is(err, unix.EAGAIN):
 			return nil
-		case err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOBUFS): // flows end by themselves
+		case err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOBUFS):
+			// The flow may have expired meanwhile.
 			return err
 		}
 	}
@@ -203,7 +205,8 @@ func (n *Namespace) EndFlowsOf(addrs []netip.Addr, f func(Flow) bool) error {
 	if len(addrs) == 0 || n.hasNoFlows() {
 		return nil
 	}
-	if len(addrs) > few || slices.ContainsFunc(addrs, netip.Addr.Is6) { // which may stand for a prefix
+	// An IPv6 address may stand for a delegated prefix.
+	if len(addrs) > few || slices.ContainsFunc(addrs, netip.Addr.Is6) {
 		return n.EndFlows(f)
 	}
 	t, err := OpenFlows(n)
@@ -344,11 +347,11 @@ func ends(tuple []byte) (src, dst netip.Addr) {
 	return src, dst
 }
 
-// FlowCounter reads a number about the tracked connections of a namespace, at the cost of one system call. It is safe
-// for concurrent use.
+// FlowCounter reads a namespace's conntrack count or limit from /proc, at the cost of one system call. It is safe for
+// concurrent use.
 type FlowCounter struct{ *os.File }
 
-// CountFlows opens the number of tracked connections. A nil namespace means that of the process. The namespace must
+// CountFlows opens the counter of tracked connections. A nil namespace means that of the process. The namespace must
 // have a rule that tracks connections. The caller closes the counter.
 func CountFlows(n *Namespace) (c FlowCounter, err error) {
 	open := func() (err error) {

@@ -95,7 +95,8 @@ func Interfaces() ([]Interface, error) {
 	return nics, nil
 }
 
-// BorrowForwarding makes an interface forward. The caller has restricted where its packets may go.
+// BorrowForwarding enables forwarding on an interface and marks it as needed only for guests. The caller must already
+// have restricted where its packets may go.
 func BorrowForwarding(nic string) error { return set([]Sysctl{{forwardingPath(nic), borrowed}}) }
 
 // HasUplinks reports whether any server has a link to a network or to other hosts.
@@ -121,8 +122,8 @@ func ReturnForwarding() error {
 	return err
 }
 
-// EnsureUnreachable makes the given blocks, and no others, those with an unreachable route of a metric in the host's
-// namespace. It returns the blocks whose routes were missing.
+// EnsureUnreachable reconciles the host's unreachable routes with the given metric to match blocks. It returns the
+// blocks whose routes it had to add.
 func EnsureUnreachable(blocks []netip.Prefix, metric int) (added []netip.Prefix, err error) {
 	have, err := netlink.RouteListFiltered(netlink.FAMILY_ALL,
 		&netlink.Route{Protocol: protocol, Type: unix.RTN_UNREACHABLE},

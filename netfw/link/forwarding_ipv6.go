@@ -21,7 +21,7 @@ func HasIPv6() bool {
 
 // IPv6Forwarding indicates whether the host forwards IPv6 only because guests need it.
 type IPv6Forwarding struct {
-	Off, Borrowed bool // neither is true on a router, or without IPv6
+	Off, Borrowed bool // Borrowed means enabled only for guests; both are false on a router or without IPv6
 	// Bridges and Forced name the links that pass packets while forwarding is off: between their ports, and because of
 	// the setting force_forwarding.
 	Bridges, Forced []string

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// GuestSocket exchanges packets with guests past the kernel's IPv6 stack, which would create a neighbour entry for each
-// link-local address that a guest makes up. It receives what the firewall copies to an NFLOG group.
+// GuestSocket exchanges packets with guests, bypassing the kernel's IPv6 stack, which would create a neighbour entry
+// for each link-local address that a guest makes up. It receives what the firewall copies to an NFLOG group.
 type GuestSocket struct {
 	in  *PacketLog
 	out *socket.Conn

@@ -95,7 +95,7 @@ func TakeInventory(n *Namespace) (Inventory, error) {
 	}
 	for _, r := range routes {
 		if r.Type == unix.RTN_BLACKHOLE {
-			r.LinkIndex = 0 // IPv6 names the loopback interface
+			r.LinkIndex = 0 // the kernel reports IPv6 blackhole routes on the loopback interface
 		}
 		inv.objects[Object{KindRoute, names[r.LinkIndex], fromIPNet(r.Dst)}] = true
 	}

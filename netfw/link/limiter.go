@@ -11,8 +11,8 @@ import (
 )
 
 // Limiter identifies a pair of token buckets, one for each direction, which the taps of a guest share. Each bucket is a
-// tbf qdisc on an ifb device. A tap redirects its packets to the device, and gets them back when their turn has come.
-// The name has at most 12 characters.
+// tbf qdisc on an ifb device. A tap redirects its packets to the device, and gets them back at the configured rate. The
+// name has at most 12 characters.
 type Limiter string
 
 // The prefixes of a limiter's devices, for what the guest sends and for what the guest receives.
@@ -25,7 +25,7 @@ func (l Limiter) devices() [2]string {
 	return [2]string{sentPrefix + string(l), receivedPrefix + string(l)}
 }
 
-// limiterHooks are the hooks of a tap, in the order of Limiter.devices.
+// limiterHooks are a tap's tc ingress and egress hooks, in the order of Limiter.devices.
 var limiterHooks = [2]uint32{netlink.HANDLE_MIN_INGRESS, netlink.HANDLE_MIN_EGRESS}
 
 // The sizes of a bucket and of its queue, in bytes.
@@ -51,6 +51,8 @@ func (n *Namespace) Limit(tap netlink.Link, l Limiter, mbps int) error {
 	return nil
 }
 
+// limit ensures both token buckets, and installs the tc filters that redirect the tap's traffic to them unless they are
+// already in place.
 func (n *Namespace) limit(tap netlink.Link, l Limiter, bytesPerSecond uint64) error {
 	var filters []*netlink.U32 // without a selector, a filter matches every packet of its protocol
 	current := true
@@ -110,7 +112,7 @@ func hooksOf(tap netlink.Link) netlink.Qdisc {
 	}}
 }
 
-// Unlimit takes a tap from its limiter. It is not an error if the tap has none.
+// Unlimit detaches a tap from its limiter. It is not an error if the tap has none.
 func (n *Namespace) Unlimit(tap netlink.Link) error {
 	err := n.Handle.QdiscDel(hooksOf(tap))
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) {

@@ -45,8 +45,8 @@ const nsfsMagic = 0x6e736673
 
 func path(name string) string { return filepath.Join(Dir, name) }
 
-// isNamespace reports whether a namespace is mounted on a file in Dir. If not, the file is what an interrupted call
-// left.
+// isNamespace reports whether a namespace is mounted on a file in Dir. If not, the file was left by an interrupted
+// call.
 func isNamespace(name string) bool {
 	var st unix.Statfs_t
 	return unix.Statfs(path(name), &st) == nil && st.Type == nsfsMagic
@@ -66,7 +66,7 @@ func makeNamespace(name string) error {
 	return mountNamespace(name, func() error { return os.NewSyscallError("unshare", unix.Unshare(unix.CLONE_NEWNET)) })
 }
 
-// mountNamespace gives a name to the namespace that enter takes its thread to.
+// mountNamespace calls enter on a new thread, and bind-mounts that thread's network namespace at Dir/name.
 func mountNamespace(name string, enter func() error) error {
 	if err := os.MkdirAll(Dir, 0o755); err != nil {
 		return err
@@ -91,7 +91,7 @@ func mountNamespace(name string, enter func() error) error {
 	})
 }
 
-// Named reports whether the name of the namespace still leads to it. A namespace without a name ends with the process.
+// Named reports whether the name of the namespace still refers to it. A namespace without a name ends with the process.
 func (n *Namespace) Named() bool {
 	named, err := os.Stat(path(n.Name))
 	open, openErr := n.file.Stat()
@@ -134,8 +134,8 @@ func (n *Namespace) SetMark(text string) error {
 
 // shareDir makes Dir a shared mount of its own, as "ip netns add" does. Without this, the next program that adds a
 // namespace would bind-mount Dir, with everything in it, onto itself. Each existing namespace would then have a second
-// mount that no path leads to, and its name could not be removed. If Dir is no mount yet but contains namespaces, which
-// an older version made, shareDir changes nothing.
+// mount that no path leads to, and its name could not be removed. If Dir is not yet a mount point but contains
+// namespaces, which an older version made, shareDir changes nothing.
 func shareDir() error {
 	dir, err := os.Open(Dir)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
-// Routing rules lead from the mark of a packet to the routing table with the same number. The kernel tries rules
+// Policy routing rules map a packet's firewall mark to the routing table with the same number. The kernel tries rules
 // sequentially, so they are sorted into buckets by the last bits of the mark, and a packet skips all buckets but one.
 const (
 	// MarkBase is set in the mark of every next hop, and MarkMask has the bits in which those marks differ. Read as an
@@ -25,7 +25,7 @@ const (
 	MarkBase, MarkMask uint32 = 0xf0000000, 0x07ffffff
 
 	buckets      = 16
-	firstBucket  = 1000 // the priority of its first rule
+	firstBucket  = 1000 // priority of the first bucket's first rule
 	mainPriority = 32766
 )
 
@@ -61,6 +61,8 @@ func markAddr(mark uint32, family int) netip.Addr {
 // ruleKey identifies a routing rule. table is 0 for the rules that all next hops share.
 type ruleKey struct{ family, priority, table int }
 
+// rule builds the policy routing rule for k. The cases are, in order: look up one mark's table; send packets without a
+// next-hop mark to the main table; skip a bucket that the mark is not in; and drop marked packets that found no route.
 func (k ruleKey) rule() *netlink.Rule {
 	r := netlink.NewRule()
 	r.Family, r.Priority, r.Table, r.Protocol = k.family, k.priority, k.table, protocol
@@ -80,7 +82,7 @@ func (k ruleKey) rule() *netlink.Rule {
 // NextHops holds the next hops of a namespace. It is not safe for concurrent use.
 type NextHops struct {
 	handle *netlink.Handle
-	// What the kernel has. hops is nil if that is unknown.
+	// Cached kernel state. hops is nil if it is unknown.
 	rules map[ruleKey]bool
 	hops  map[uint32]NextHop
 }
@@ -150,10 +152,10 @@ func (x *NextHops) AddRules(want map[uint32]NextHop, ipv6 bool) error {
 	return nil
 }
 
-// Set makes the next hops in want, by their marks, the only ones. It follows AddRules.
+// Set reconciles the kernel's next hops to match want, which is keyed by mark. Call AddRules first.
 func (x *NextHops) Set(want map[uint32]NextHop, ipv6 bool) error {
 	if len(x.rules) > 0 && (x.hops == nil || !maps.Equal(x.hops, want)) {
-		// Reading the kernel takes longer the more guests the host has, so what was last set is tried first.
+		// Reading the kernel takes longer the more guests the host has, so try a diff against the cached state first.
 		if routes, entries := entriesOf(x.hops); x.hops == nil || x.replace(routes, entries, want) != nil {
 			x.hops = nil
 			if err := x.readAndReplace(want); err != nil {

@@ -45,7 +45,7 @@ type Overlay struct {
 	index  int
 	source netip.Addr // source address of packets that the namespace sends itself; may be zero
 
-	// What the kernel has.
+	// Cached kernel state.
 	hosts      map[netip.Addr]bool       // forwarding entries
 	neighbours map[netip.Addr]netip.Addr // address -> host
 	routes     map[netip.Addr]bool
@@ -244,7 +244,8 @@ func prune[K comparable, V any](have map[K]V, unused func(K) bool, remove func(K
 	return nil
 }
 
-// route does not have the host as its gateway, because the address of a host may also be one of the network.
+// route returns the overlay route to an address. It does not use the remote host as a gateway, because the host's
+// address may also be in use inside the network.
 func (o *Overlay) route(a netip.Addr) *netlink.Route {
 	r := directRoute(o.index, a)
 	r.Priority, r.Table = overlayMetric, int(o.Table)

@@ -18,13 +18,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ProbeLinks follows the given prefixes in the names of the two links of ProbeForwarding.
+// ProbeLinks is the part of the names of ProbeForwarding's two links that follows the caller's prefix.
 const ProbeLinks = "probe"
 
 // passageTimeout is how long a packet may take. The kernel usually forwards it before the write returns.
 const passageTimeout = time.Second
 
-// Way is a kind of packet that the host forwards for guests.
+// Way is a direction and address family of forwarded guest traffic.
 type Way struct{ Inbound, IPv6 bool }
 
 func (w Way) String() string {
@@ -38,10 +38,10 @@ func (w Way) String() string {
 	return text + " from guests"
 }
 
-// ProbeForwarding returns the ways on which the host does not forward the first packet of a connection. It sends UDP
-// packets through the host's hooks, between a link that passes for an uplink and a link that does not. Both are TUN
-// devices that end with the call or with the process, and no packet leaves the host. IPv6 is tried only if ipv6 is true
-// and the host forwards it.
+// ProbeForwarding returns the directions and address families for which the host does not forward the first packet of a
+// connection. It sends UDP packets through the host's netfilter hooks, between a link that looks like an uplink and a
+// link that does not. Both are TUN devices that are removed when the call returns or the process exits, and no packet
+// leaves the host. IPv6 is tried only if ipv6 is true and the host forwards it.
 func ProbeForwarding(ctx context.Context, uplinks, others string, ipv6 bool) (blocked []Way, _ error) {
 	forwards, err := setting(ipv6Forwarding)
 	if err != nil {
@@ -86,7 +86,7 @@ func isProbe(l netlink.Link) bool { return strings.Contains(l.Attrs().Name, Prob
 type probeEnd struct {
 	file  *os.File
 	link  netlink.Link
-	addrs []netip.Addr // addresses of IPv4, and maybe of IPv6
+	addrs []netip.Addr // an IPv4 address, and optionally an IPv6 address
 }
 
 // openTUN creates a TUN device that lasts while the file is open.
@@ -145,7 +145,7 @@ func (e *probeEnd) reaches(to *probeEnd, family int) (bool, error) {
 
 // datagram returns an IP packet to the UDP port of the discard service. The length of the payload is even.
 func datagram(src, dst netip.Addr, payload []byte) []byte {
-	const hops = 2 // enough for the host alone
+	const hops = 2 // TTL that allows only one forwarding step
 	size := byte(8 + len(payload))
 	addrs := slices.Concat(src.AsSlice(), dst.AsSlice())
 	udp := append([]byte{0xc0, 0, 0, 9, 0, size, 0, 0}, payload...)

@@ -8,10 +8,12 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// relayMetric is the metric of the routes to blocks, by which they are told from the routes to addresses.
+// relayMetric is the metric of the routes that send a whole address block to a relay host. It distinguishes them from
+// per-address routes.
 const relayMetric = 2 * overlayMetric
 
-// RelayGateways returns the range of the next hops of IPv6 blocks. Each ends with the IPv4 address of a relay.
+// RelayGateways returns the prefix of the next-hop addresses for relayed IPv6 blocks. Each address ends with the
+// relay's IPv4 address.
 func RelayGateways() netip.Prefix { return netip.MustParsePrefix("fe80:0:afe::/96") }
 
 // relayGateway returns the next hop of a block.

@@ -18,7 +18,8 @@ import (
 // valid if the guest moves.
 var RouterMAC = [6]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x01}
 
-// linkLocalPeer selects the neighbour entry of the other end of a tap or an uplink, which does not have that address.
+// linkLocalPeer is a placeholder next hop for the far end of a tap or uplink. No interface has the address; it only
+// selects a static neighbour entry.
 var linkLocalPeer = netip.MustParseAddr("fe80::2")
 
 // CreateTap creates a persistent tap in the namespace of the process. It is down. The alias identifies its owner.
@@ -53,7 +54,7 @@ func IsMultiqueue(l netlink.Link) bool {
 	return ok && tap.Flags&netlink.TUNTAP_MULTI_QUEUE != 0
 }
 
-// IsRetired reports whether a link is a tap that ends when its VM closes it.
+// IsRetired reports whether a link is a tap that the kernel will delete when its VM closes it.
 func IsRetired(l netlink.Link) bool { return IsMultiqueue(l) && l.(*netlink.Tuntap).NonPersist }
 
 // RemoveTap is like DeleteLink, but retires a multiqueue tap that a VM has open. Such a tap waits in the namespace of
@@ -90,10 +91,10 @@ func retire(n *Namespace, l netlink.Link, name string) error {
 			return err
 		}
 	}
-	return endPersistence(name) // last, so that a tap whose retirement was interrupted is a leftover
+	return endPersistence(name) // last, so that an interrupted call leaves a tap that cleanup still finds
 }
 
-// endPersistence clears IFF_PERSIST of a multiqueue tap, which takes a queue of that tap.
+// endPersistence clears IFF_PERSIST of a multiqueue tap, which requires attaching a queue to it.
 func endPersistence(name string) error {
 	request, err := unix.NewIfreq(name)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // ensureVeth connects two namespaces by a veth pair, unless they are connected, and brings both ends up. The ends have
-// the same name, and the MACs of the same position.
+// the same name, and the end in in[k] gets macs[k].
 func ensureVeth(in [2]*Namespace, name string, macs [2]net.HardwareAddr, mtu int) (ends [2]netlink.Link, err error) {
 	find := func() error {
 		var errs [2]error
@@ -75,13 +75,13 @@ type NATGateway struct {
 	MTU, PathMTU int
 }
 
-// EnsureNATGateway makes a namespace, which must have its rules, a guest of the network's namespace n. It returns the
-// link that replaces the guest's tap.
+// EnsureNATGateway attaches a NAT gateway's namespace, own, to the network's namespace n with a veth pair. own must
+// already have its firewall rules. It returns the end in n, which stands in for a tap.
 func (n *Namespace) EnsureNATGateway(own *Namespace, g NATGateway) (netlink.Link, error) {
 	err := errors.Join(own.EnsureName(), own.EnsureRouter(), own.EnsureLocal(g.Addrs), own.Do(func() error {
 		return set([]Sysctl{
 			{"ipv6/conf/default/disable_ipv6", "1"},
-			// 350 seconds as in AWS, and 5 for which the gateway may not have seen an offloaded connection.
+			// 350 seconds as in AWS, plus the 5 seconds during which an offloaded connection bypasses the gateway.
 			{"netfilter/nf_conntrack_tcp_timeout_established", "355"},
 		})
 	}))

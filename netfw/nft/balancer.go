@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Balancer is an interface of a network load balancer. Its connections are translated where they are routed, and never
+// Balancer is an interface of a network load balancer. Its connections are NATed in the router's namespace, and never
 // reach its tap. Their conntrack mark is Addr, on the load balancer's host and on that of the target. netfw/DESIGN.md
-// shows the way of a packet.
+// shows the packet path.
 type Balancer struct {
 	Addr netip.Addr
 	// Return is the mark of the next hop to the load balancer's host. If it is not 0, that is another host, and the
@@ -41,7 +41,8 @@ type Listener struct {
 	Weights []int
 }
 
-// Maps to the chains of a load balancer. The name of such a chain begins with the letter that follows balancerMaps.
+// Verdict maps that dispatch to a load balancer's chains. The name of such a chain begins with the letter that follows
+// balancerMaps.
 const (
 	balancerMaps = "balancer_"
 	lbAdmit      = balancerMaps + "admit" // by destination; the others are by conntrack mark
@@ -53,8 +54,8 @@ const (
 // Sets of conntrack marks.
 const (
 	lbRemote  = "balanced_elsewhere"
-	lbPackets = "balanced_packets" // its elements count
-	lbFlows   = "balanced_flows"   // its elements count
+	lbPackets = "balanced_packets" // each element has a packet and byte counter
+	lbFlows   = "balanced_flows"   // each element has a connection counter
 )
 
 func balancerChain(set, id string) string { return set[len(balancerMaps):][:1] + "_" + id }
@@ -92,7 +93,7 @@ func fromBalancer() match {
 	})
 }
 
-// addBalancing adds to the base of a table what all its load balancers share.
+// addBalancing adds the sets and chains shared by all load balancers to the table's base rules.
 func (u *desiredObjects) addBalancing(slots int) {
 	for _, name := range []string{lbAdmit, lbChoose, lbNextHop, lbForward, lbRemote, lbPackets, lbFlows} {
 		u.sets = append(u.sets, object{inet, name})
@@ -241,13 +242,13 @@ func (b Balancer) hopRules() []rule {
 // compile returns the rules that choose a target. They are one chain, so the number of targets and their list change
 // together.
 func (l Listener) compile() (rules []rule) {
-	if l.Protocol == TCP { // otherwise a connection that was ended would continue whenever it meets its previous target
+	if l.Protocol == TCP { // otherwise a deleted connection would resume if it happened to select its old target
 		const syn = 0x02
 		rules = []rule{{text: "reset an unknown connection", exprs: join(protocol(TCP),
 			maskedEqual(load(expr.PayloadBaseTransportHeader, 13, 1), syn, 0),
 			one(&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}))}}
 	}
-	n, ends := uint32(0), make([]uint32, len(l.Targets)) // a target gets the numbers below its end
+	n, ends := uint32(0), make([]uint32, len(l.Targets)) // cumulative weights
 	for k := range ends {
 		n++
 		if l.Weights != nil {

@@ -13,10 +13,10 @@ import (
 // Equal reports whether two barriers have the same rules.
 func (b *Barrier) Equal(o *Barrier) bool { return b == o || reflect.DeepEqual(b, o) }
 
-// barrier is the chain that returns unless the destination of a packet is closed.
+// barrier is the chain that blocks packets to destinations closed to guests, and returns for all others.
 const barrier = "barrier"
 
-// compile returns the chains of the barrier, which end a packet for a closed destination with refuse.
+// compile returns the chains of the barrier, which apply the verdict refuse to packets for blocked destinations.
 func (b *Barrier) compile(refuse expr.Any) []chain {
 	if b == nil {
 		return []chain{regular(barrier)}

@@ -14,7 +14,8 @@ import (
 // forged is the chain that counts and drops packets whose source is not an address of their interface.
 const forged = "forged"
 
-// counted returns a rule for the packets of the interfaces in a set, whose elements count them.
+// counted returns a rule that matches the interfaces in a set, increments the element's counter, and applies the
+// verdict then.
 func counted(key expr.MetaKey, set string, then expr.Any) rule {
 	return verdict("count in @"+set, then, interfaceIn(key, set))
 }
@@ -92,7 +93,8 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	return u
 }
 
-// guardChains returns the chains that check the source of each packet, and mark the packet with its route.
+// guardChains returns the anti-spoofing chains, which check the source of each packet, and mark the packet with its
+// route.
 func guardChains(f Firewall) []chain {
 	route, validMAC := goTo("by_route"), fromMAC(macAddresses)
 	guard := []rule{
@@ -148,7 +150,8 @@ func forwardChains(slots int) []chain {
 			drops("from a peering, to no guest", named(expr.MetaKeyIIFNAME, PeeringLinks)),
 			accepts("to another host", oif(Overlay), setMark(0)), accepts("to a peering", toPeer, setMark(0)),
 		})...),
-		// A connection through a router passes twice under one entry, which proves only that the first hop is allowed.
+		// A connection through a forwarding guest passes this hook twice under one conntrack entry, which proves only
+		// that the first hop is allowed.
 		regular("known", append(ifUnbound("forwarded by one of @"+routers, returnVerdict(), original(),
 			interfaceIn(expr.MetaKeyIIFNAME, routers)), sent, accepts("all else", setMark(0)))...),
 		regular("sent", verdict("count for the sender", jump(acceptOut)),
@@ -161,15 +164,16 @@ func forwardChains(slots int) []chain {
 	}
 }
 
-// senderChains returns the chains that return if the sender of a packet may begin a connection with it.
+// senderChains returns the chains that check the source address and the sender's security groups for a new connection.
+// They return if it is allowed.
 func senderChains(f Firewall, slots int) []chain {
-	// Groups and ACLs would take the sender of such a packet for the owner of the address. And the entry that the
-	// packet creates would let "replies" pass the owner's groups.
+	// Reject packets whose source is someone else's address in the network. Security groups and ACLs would mistake the
+	// sender for that address's owner, and the resulting conntrack entry would let "replies" bypass the owner's groups.
 	sources := []rule{verdict("one of @"+routers, returnVerdict(), interfaceIn(expr.MetaKeyIIFNAME, routers))}
 	for _, p := range f.Blocks {
 		sources = append(sources, verdict("a source in "+p.String(), jump(forged), within(p, true)))
 	}
-	// A peered network may also come by its internet gateway. The host has checked that source.
+	// Traffic from a peered network may also arrive through its internet gateway. The host has checked that source.
 	sources = append(sources, verdict("IPv6 from the uplink", returnVerdict(), ipv6(), iif(Uplink)))
 	for _, r := range memberRules(peered, true) {
 		sources = append(sources, verdict("a source in "+r.text, jump(forged), r.exprs))
@@ -240,7 +244,7 @@ func localChain(f Firewall) chain {
 	}
 	local = append(local,
 		accepts("DHCP", ipv4(), toPort(UDP, 67), fromPort(68)),
-		// These services know a guest by its address, so each packet must have its own, also with AnySource.
+		// These services identify a guest by its source address, so the source is checked even with AnySource.
 		accepts("DNS by UDP, bound", fromBound(true), inSet(resolvers, true, false), toPort(UDP, 53)),
 		accepts("DNS by TCP, bound", fromBound(true), inSet(resolvers, true, false), toPort(TCP, 53)),
 		accepts("NTP, bound", fromBound(true), within(netip.PrefixFrom(TimeAddr, 32), false), toPort(UDP, 123)),

@@ -42,7 +42,7 @@ func (b *batch) empty() bool {
 func (t *Table) batch(changes []change) *batch {
 	k := t.mu.kernel
 	b := &batch{newElements: map[object]map[string]string{}, delElements: map[object]map[string]string{}}
-	// delta is the change in the number of units that want an object.
+	// delta is the change in each object's reference count: the number of units (taps, groups and so on) that need it.
 	delta := refCounts{}
 	vals := map[kernelObject]string{}
 	for _, c := range changes {
@@ -246,7 +246,7 @@ func kindOf(set string) string {
 	return set
 }
 
-// shape returns the types of a set, which follow from its name.
+// shape returns a set's key type, data type and flags, which are derived from its name.
 func shape(o object) *nftables.Set {
 	s := &nftables.Set{}
 	switch kindOf(o.name) {

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
-// desiredObjects are the chains, sets and elements that one unit needs in the kernel. A unit is a part that changes by
-// itself, such as a tap, a group, a route table or the base of the table.
+// desiredObjects are the chains, sets and elements that one unit needs in the kernel. A unit is a part that is updated
+// independently, such as a tap, a group, a route table or the base of the table.
 type desiredObjects struct {
 	chains   []chain
 	sets     []object
@@ -62,7 +62,8 @@ type element struct {
 	val string
 }
 
-// format must change whenever the expressions of an existing text change. All chains are then filled again.
+// format is the version of the rule encoding. Increase it whenever a rule's expressions change but its text does not,
+// so that all chains are rewritten.
 const format = "format_6"
 
 // Names of the sets and maps that every table has.
@@ -169,8 +170,8 @@ func translation(name string, at *nftables.ChainHook, priority int32, rules ...r
 	return chain{object{inet, name}, &hook{nftables.ChainTypeNAT, at, priority, nftables.ChainPolicyAccept}, rules}
 }
 
-// compileTap returns what one guest's interface needs: elements with its name, groups, MAC and addresses, for the sets
-// and maps that the base uses.
+// compileTap returns the objects for one guest interface: elements with its name, groups, MAC and addresses, for the
+// sets and maps that the base uses.
 func compileTap(t Tap, n numbers) desiredObjects {
 	name, mac := string(ifname(t.Name)), padded(t.MAC)
 	var u desiredObjects
@@ -241,7 +242,7 @@ func member(group string, a netip.Addr) element {
 	return element{memberSet(group, a.Is4()), string(a.AsSlice()), ""}
 }
 
-// compileGroup returns what a group needs: a chain of rules for each direction, and the sets of members.
+// compileGroup returns the objects for a security group: a chain of rules for each direction, and the sets of members.
 func compileGroup(g Group) desiredObjects {
 	u := desiredObjects{sets: []object{memberSet(g.ID, true), memberSet(g.ID, false)}}
 	u.chains = []chain{

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Events tells of the transactions that any program commits to nftables in the namespace of the process.
+// Events is a subscription to the nftables transactions that any program commits in the process's namespace.
 type Events struct{ conn *socket.Conn }
 
 // Subscribe begins to collect events. The caller closes the result.
@@ -29,7 +29,7 @@ func Subscribe() (*Events, error) {
 	return &Events{conn}, nil
 }
 
-// Wait returns once there was a transaction since its last call. One transaction may end several calls.
+// Wait blocks until a transaction has been committed since its last call. One transaction may wake several calls.
 func (e *Events) Wait(ctx context.Context) error {
 	var discard [1]byte // the kernel drops the rest of a message
 	// ENOBUFS means that there were more events than the socket holds.

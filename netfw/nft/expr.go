@@ -172,7 +172,7 @@ const (
 	statusDNAT      = 0x20
 )
 
-// status matches packets of connections in whose status a bit is set, or else clear.
+// status matches packets whose conntrack status bit is set or clear, according to set.
 func status(bit uint32, set bool) match {
 	want := uint32(0)
 	if set {

@@ -22,10 +22,10 @@ var ErrNeedsApply = errors.New("the change needs the whole network")
 type Firewall struct {
 	// Uplink indicates that the namespace has an interface with the name Uplink.
 	Uplink bool
-	// Barrier applies to the connections that begin by the uplink.
+	// Barrier restricts the destinations of new connections through the uplink.
 	Barrier *Barrier
-	// Blocks are those of the network. Only the interface that has an address of a block may begin a connection from
-	// it.
+	// Blocks are the network's CIDR blocks. A connection from an address in them may be opened only by the interface
+	// that owns the address.
 	Blocks []netip.Prefix
 	// DNS lists the addresses of the DNS resolver.
 	DNS []netip.Addr
@@ -67,7 +67,7 @@ type Tap struct {
 
 // Translation is an address of a tap and its translation.
 type Translation struct {
-	IP netip.Addr // or the constraint.PrefixKey of a delegated prefix
+	IP netip.Addr // private address, or the constraint.PrefixKey of a delegated prefix
 	// Public is translated to IP and back at the uplink. With the zero value, no IPv4 packet leaves.
 	Public netip.Addr
 }

@@ -16,8 +16,8 @@ import (
 )
 
 // Flows are counted where the firewall decides: the rules add each packet of a logged tap to a set, whose key is the
-// flow and the verdict. Tracked connections cannot serve, because they lack the rejected flows, and count the packets
-// that an ACL drops. There are two generations of sets, so that one can be read while the other is filled.
+// flow and the verdict. Conntrack is unsuitable, because it lacks rejected flows and counts the packets that an ACL
+// drops. There are two generations of sets, so that one can be read while the other is filled.
 const (
 	logged   = "logged" // the taps with FlowLog
 	flowSets = "flows"  // the beginning of the names of the sets that the kernel fills
@@ -30,7 +30,8 @@ const (
 	MaxFlows = 1 << 16
 )
 
-// The last part of a key has four bytes: TCP's flags or the protocol, TCP or UDP or 0, the following bits, and 0.
+// The last four bytes of a flow key are: the TCP flags, or the protocol number if not TCP; the protocol if it is TCP or
+// UDP, else 0; the flag bits below; and 0.
 const (
 	flowIngress = 1 << iota
 	flowRejected
@@ -86,6 +87,8 @@ func (t *Table) flowLogChanges(p *plan, taps []Tap) {
 	}
 }
 
+// countRules returns the rules that count a packet in a generation's flow set, keyed by interface, addresses, ports and
+// flags. If the set is full, the last rule records the interface as skipped.
 func countRules(key expr.MetaKey, kind byte, generation string) (rules []rule) {
 	sets := generationSets(generation)
 	add := func(set object) expr.Any {
@@ -137,8 +140,8 @@ func parseFlow(key []byte) (f Flow, flags uint8) {
 	return f, flags
 }
 
-// Flows returns what was counted for the taps with FlowLog since the last call, also that of an earlier process.
-// skipped lists the taps with packets that were not counted, because MaxFlows was reached.
+// Flows returns the flows counted for the taps with FlowLog since the last call, including those from an earlier
+// process. skipped lists the taps with packets that were not counted, because MaxFlows was reached.
 func (t *Table) Flows() (flows []Flow, skipped []string, _ error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

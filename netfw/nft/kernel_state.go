@@ -26,7 +26,8 @@ const (
 	ofElement
 )
 
-// kernelObject is a chain, a set or an element that units may want.
+// kernelObject is a chain, a set or an element that is needed by one or more units: independently updated parts of the
+// table, such as a tap or a security group.
 type kernelObject struct {
 	kind kind
 	object

@@ -45,9 +45,9 @@ func overLimit(key expr.MetaKey) rule {
 	})
 }
 
-// SetFull lets no connection begin from or to the given interfaces, and no others: taps in a network's table, uplinks
-// in the host's. It does nothing before the table's rules are applied. The setting ends when the table is read from the
-// kernel again, as by the next process.
+// SetFull replaces the set of interfaces that are at their connection limit and get no new connections: taps in a
+// network's table, uplinks in the host's. It does nothing before the table's rules are applied. The set is cleared when
+// the table is reloaded from the kernel, for example after a restart.
 func (t *Table) SetFull(interfaces []string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

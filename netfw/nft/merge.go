@@ -96,7 +96,8 @@ func (s *spanSet) add(conn *nftables.Conn, table *nftables.Table, id uint32) err
 	}
 	s.lookup.SetID, s.lookup.SetName = set.ID, set.Name
 	err := conn.AddSet(set, nil)
-	set.Anonymous = false // or the library refuses; the kernel takes elements until a rule uses the set
+	// The library refuses to add to anonymous sets, but the kernel allows it until a rule uses the set.
+	set.Anonymous = false
 	elements := s.elements()
 	for len(elements) > 0 && err == nil {
 		n := min(len(elements), 2*maxSpans)

@@ -63,7 +63,7 @@ func sampleRule() rule {
 			&expr.Log{Key: 1 << unix.NFTA_LOG_GROUP, Group: SampleGroup}})}
 }
 
-// The texts of the rules whose counters are not about forwarded packets from the source.
+// Rule texts by which NATCounters identifies counters. All other counters count packets forwarded from the source.
 const (
 	natReplies  = "counted, replies"
 	natAttempts = "counted, first packets"

@@ -17,8 +17,9 @@ import (
 // The segments of an offloaded connection go directly between a guest's tap and the uplink, and are changed as their
 // NAT gateway would have changed them. netfw/DESIGN.md has the conditions.
 //
-// The guard finds the connection, and leaves in the packet's mark the new port (two bytes) and the number of the
-// gateway's public address (one byte). The forward hook rewrites the packet, after the kernel has checked its size.
+// The guard (prerouting) chain looks up the connection, and leaves in the packet's mark the new port (two bytes) and
+// the number of the gateway's public address (one byte). The forward hook rewrites the packet, after the kernel has
+// checked its size.
 const (
 	offloadMaps   = "offload_"
 	offloadOut    = offloadMaps + "out"    // interface, MAC, addresses and ports -> mark
@@ -43,7 +44,8 @@ type gatewayAddr struct {
 	Translation
 }
 
-// gatewayAddrs returns the addresses of NAT gateways, as many as have a number.
+// gatewayAddrs returns the sorted NAT gateway addresses, at most 255 because the packet mark has one byte for their
+// number.
 func gatewayAddrs(taps []Tap) (all []gatewayAddr) {
 	for k := range taps {
 		if t := &taps[k]; t.NATGateway && t.validate() == nil {
@@ -85,7 +87,7 @@ func bitwise(mask, xor []byte) expr.Any {
 	return &expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: uint32(len(mask)), Mask: mask, Xor: xor}
 }
 
-// addOffloading adds to the base of a table what the offloaded connections of some gateways need.
+// addOffloading adds the maps and chains for offloading the given gateways' connections to the table's base rules.
 func (u *desiredObjects) addOffloading(addrs []gatewayAddr, blocks []netip.Prefix) {
 	var out, in []rule
 	for k, a := range addrs {
@@ -159,8 +161,8 @@ func findOffloadChains(blocks []netip.Prefix) []chain {
 		remove(offloadIn, join(iif(Uplink), inKey)), remove(offloadGuests, join(iif(Uplink), inKey)))}
 }
 
-// twoHopsChain returns the chain that takes 2 from the TTL, for the forwarding steps that a packet has skipped.
-// nftables cannot subtract, so the rules invert the bits from the second up to the first of those that is set.
+// twoHopsChain returns the chain that decrements the TTL by 2, for the forwarding steps that a packet has skipped.
+// nftables cannot subtract, so the rules flip bit 1 and each higher bit, up to and including the first that is set.
 func twoHopsChain() chain {
 	var rules []rule
 	for bit := 2; bit < 256; bit *= 2 {
@@ -222,7 +224,8 @@ func (t *Table) Offload(c NATConnection, prepare func() error) (bool, error) {
 		t.closeConn()
 		return false, fmt.Errorf("offload a connection: %w", err)
 	}
-	// If the elements existed, the kernel has not counted a transaction, and the count here must not get ahead.
+	// The kernel does not advance its ruleset generation if the elements already existed, so advance ours only if it
+	// did.
 	if now, err := t.readGeneration(); err != nil {
 		t.closeConn()
 	} else if now != before {
@@ -231,7 +234,8 @@ func (t *Table) Offload(c NATConnection, prepare func() error) (bool, error) {
 	return true, nil
 }
 
-// mayOffload makes the decisions that the chains make for each packet of a known connection.
+// mayOffload reports whether a connection may bypass its gateway. It repeats the route and ACL checks that the chains
+// make on each packet, and refuses taps with flow logs.
 func (p *Policy) mayOffload(c NATConnection, guest, gateway *Tap) bool {
 	inner, outer := p.Subnets[guest.Subnet], p.Subnets[gateway.Subnet]
 	return !guest.FlowLog && !gateway.FlowLog && gateway.AnySource && inner.CIDR.IsValid() && outer.CIDR.IsValid() &&
@@ -273,7 +277,8 @@ func (t *Table) EndOffloads() error {
 
 func (t *Table) endOffloads() (err error) {
 	sets := slices.DeleteFunc(offloadSets(), func(o object) bool { return t.mu.kernel.sets[o] == nil })
-	// Packets and timers delete elements meanwhile, which can disturb a flush. So the maps must be seen empty.
+	// Packets and timers delete elements meanwhile, which can disturb a flush. So repeat until the maps read back
+	// empty.
 	for attempt := 0; !t.mu.noOffloads; attempt++ {
 		if attempt == 5 {
 			return errors.Join(errors.New("offloaded connections remain until they expire"), err)

@@ -34,7 +34,8 @@ func toAddr(a netip.Addr) match { return within(netip.PrefixFrom(a, a.BitLen()),
 
 func fromLinkLocal() match { return within(netip.MustParsePrefix("fe80::/10"), true) }
 
-// onLinkRules returns the rules of the guard that pick the IPv6 packets that must not be routed.
+// onLinkRules returns the rules for the guard (anti-spoofing) chain that select the IPv6 packets that must not be
+// routed.
 func onLinkRules() []rule {
 	onLink := goTo("on_link")
 	return []rule{

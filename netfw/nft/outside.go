@@ -82,7 +82,7 @@ func (t *Table) ApplyOutside(o Outside) error { return t.applyOwned(compileOutsi
 func compileOutside(o Outside) desiredObjects {
 	// A tap that waits for its guest has no firewall yet, so its packets are dropped.
 	guard := []rule{{text: "unplugged taps " + o.Taps, exprs: join(named(expr.MetaKeyIIFNAME, o.Taps), one(drop()))},
-		// The host routes the public addresses of a network to its uplink, so the route back decides.
+		// The host routes the public addresses of a network to its uplink, so a reverse path check detects spoofing.
 		drops("uplinks "+o.Uplinks+" except "+o.Hosts+", from an address that is routed elsewhere",
 			named(expr.MetaKeyIIFNAME, o.Uplinks), iifNot(o.Hosts), match{
 				&expr.Fib{Register: reg, FlagSADDR: true, FlagIIF: true, ResultOIF: true}, equal(native32(0)),
@@ -150,7 +150,7 @@ func (o Outside) toUplinks() rule {
 func throughHost(o Outside) []rule {
 	const rst = 0x04
 	rules := []rule{
-		// Only the host sees all segments of an offloaded connection, and so can tell a reset that was sent blindly.
+		// Only the host sees all segments of an offloaded connection, and so can detect a blind reset attack.
 		drops("an invalid reset, to uplinks "+o.Uplinks+" except "+o.Hosts, tracked(expr.CtStateBitINVALID), ipv4(),
 			protocol(TCP), maskedEqual(load(expr.PayloadBaseTransportHeader, tcpFlags, 1), rst, rst),
 			named(expr.MetaKeyOIFNAME, o.Uplinks), match{loadMeta(expr.MetaKeyOIFNAME), differs(ifname(o.Hosts))}),

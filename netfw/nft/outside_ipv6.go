@@ -17,7 +17,7 @@ type OutsideIPv6 struct {
 	// Routers and those within one of Bridges.
 	OnlyGuests       bool
 	Routers, Bridges []string
-	// Subnets are the blocks in which the host looks for neighbours.
+	// Subnets are the host's on-link prefixes, in which it runs neighbour discovery.
 	Subnets []netip.Prefix
 }
 

@@ -54,7 +54,8 @@ func (t *Table) peerChanges(p *plan, want []Peer) {
 	}
 }
 
-// compilePeer returns the elements with which the guard checks a peer's packets as it checks those of a tap.
+// compilePeer returns the elements with which the anti-spoofing chain checks a peer's packets as it checks those of a
+// tap.
 func compilePeer(p Peer) desiredObjects {
 	validMAC := string(ifname(p.Link)) + padded(p.MAC)
 	var u desiredObjects
@@ -93,7 +94,8 @@ const (
 	hostMACs = "host_macs" // valid combinations of a VXLAN packet's source address and the source MAC inside
 )
 
-// innerSourceMAC is an offset from the UDP header: behind that, the VXLAN header and the destination MAC.
+// innerSourceMAC is the offset of the inner source MAC in a VXLAN datagram: after the UDP header, the VXLAN header and
+// the inner destination MAC.
 const innerSourceMAC = 8 + 8 + 6
 
 // compile returns the sets of hosts, and a chain that keeps VXLAN packets out of the host's tracked connections: the
@@ -105,7 +107,7 @@ func (c *Cluster) compile() desiredObjects {
 		}, []rule{
 			{text: fmt.Sprintf("VXLAN at %d is not tracked", c.Port),
 				exprs: join(toPort(UDP, c.Port), one(&expr.Notrack{}))}}}}}
-	if c.Tunnel != "" { // even if the routes change
+	if c.Tunnel != "" { // never send VXLAN outside the tunnel, even if the routes change
 		u.chains[0].rules = append(u.chains[0].rules,
 			rule{text: fmt.Sprintf("VXLAN at %d only by %s", c.Port, c.Tunnel),
 				exprs: join(toPort(UDP, c.Port), match{

@@ -39,7 +39,8 @@ func CanOwn() (bool, error) {
 	return t.knowsFlags()
 }
 
-// knowsFlags tries the table's flags in a transaction that is not committed.
+// knowsFlags reports whether the kernel supports the table's flags, by trying them in a transaction that is not
+// committed.
 func (t *Table) knowsFlags() (bool, error) {
 	err := t.exchange(false, tableMessage(unix.NFT_MSG_NEWTABLE, inet, t.name+"_trial", t.mu.flags))
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL) {
@@ -54,8 +55,8 @@ func (t *Table) applyOwned(u desiredObjects) error {
 	defer t.mu.Unlock()
 	err := t.claim()
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		// An older version has made the table, and the kernel adds no flags to a table. While the table is replaced, a
-		// copy that ends with its socket keeps the rules in effect.
+		// An older version has made the table, and the kernel cannot add flags to an existing table. While the table is
+		// replaced, a temporary copy keeps the rules in effect.
 		interim := NewOfHost(t.name+"_interim", flagOwner)
 		defer interim.Close()
 		if err = interim.applyWhole(u); err == nil {
@@ -92,7 +93,8 @@ func (t *Table) creation() (all []netlink.Message) {
 	return all
 }
 
-// deletion adds each table before deleting it, so that a missing table is not an error.
+// deletion returns the requests that delete the inet and arp tables. It adds each table before deleting it, so that a
+// missing table is not an error.
 func (t *Table) deletion() (all []netlink.Message) {
 	for _, family := range []nftables.TableFamily{inet, arp} {
 		all = append(all, tableMessage(unix.NFT_MSG_NEWTABLE, family, t.name, 0),

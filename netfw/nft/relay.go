@@ -11,8 +11,8 @@ func (o Outside) inTransit() match {
 	return append(iif(o.Hosts), &expr.Fib{Register: reg, FlagDADDR: true, ResultOIFNAME: true}, equal(ifname(o.Hosts)))
 }
 
-// noSecondRelay returns the rules that keep a packet from another host from going to a relay. Such a packet would
-// circle between a relay and a host that does not have the address yet, or no longer has it.
+// noSecondRelay returns the rules that drop packets that arrive from another host and would be forwarded to a relay.
+// Such a packet would loop between a relay and a host that does not have the address yet, or no longer has it.
 func (o Outside) noSecondRelay() []rule {
 	gateways := o.Cluster.RelayGateways
 	return []rule{

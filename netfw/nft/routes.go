@@ -60,7 +60,7 @@ func flatten(routes []Route, v4 bool) (out []routeSpan) {
 			next, more = after(to)
 		}
 	}
-	var open []routeSpan // each contains the following one
+	var open []routeSpan // stack of nested routes, outermost first
 	for _, s := range sorted {
 		for ; len(open) > 0 && open[len(open)-1].to < s.from; open = open[:len(open)-1] {
 			extend(open[len(open)-1].to, open[len(open)-1].route)
@@ -128,7 +128,7 @@ func compileRoutes(id string, routes []Route) desiredObjects {
 	}}
 }
 
-// describe returns a text that differs between sets.
+// describe returns a fingerprint of the set's contents, for use in a rule's text.
 func (s *spanSet) describe() string {
 	var content []byte
 	for _, sp := range s.spans {

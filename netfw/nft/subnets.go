@@ -11,7 +11,7 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// Policy holds what applies to packets by their subnets. Its slices must not be changed after Apply.
+// Policy holds the per-subnet settings: ACLs and route tables. Its slices must not be changed after Apply.
 type Policy struct {
 	// Subnets must include those of the taps, by their ids.
 	Subnets map[string]Subnet
@@ -33,8 +33,9 @@ type Subnet struct {
 	Endpoint bool
 }
 
-// Sets and maps of the Policy. The key of a packet is its interface, because guests without the source check may choose
-// their address. As with groups, a number stands between interface and chain, so that the kernel checks a chain once.
+// Sets and maps of the Policy. Packets are looked up by interface, because guests without the source check may choose
+// their address. As with groups, an interface maps to a number and the number to a chain, so that the kernel checks a
+// chain once.
 const (
 	subnetOf        = "subnets"          // interface -> number of its subnet
 	subnetOut       = "subnet_out"       // number -> chain for packets that leave the subnet
@@ -52,7 +53,8 @@ func bySubnet(key expr.MetaKey, chains string) rule {
 	}}
 }
 
-// unitKind describes the units that are made from the values of a map.
+// unitKind describes how to diff and compile one kind of unit: an independently updated part of the table, such as an
+// ACL or a subnet.
 type unitKind[T any] struct {
 	name    string
 	applied map[string]T
@@ -157,7 +159,8 @@ func (t *Table) Update(groups []Group, policy Policy) error {
 			members[g.ID] = g
 		}
 	}
-	unitKind[Group]{"members", t.mu.members, sameMembers, compileMembers}.changes(p, members) // removes none
+	// Ignore the removals: members is only a partial list.
+	unitKind[Group]{"members", t.mu.members, sameMembers, compileMembers}.changes(p, members)
 	removals := t.policyChanges(p, policy)
 	p.changes = append(p.changes, removals...)
 	err := errors.Join(t.endOffloads(), t.commit(p))

@@ -14,7 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Table is the firewall of one namespace.
+// Table is the firewall of one namespace. Its content is divided into units, such as a tap, a security group or the
+// shared base rules, which are compiled and updated independently.
 type Table struct {
 	name   string
 	ns     int
@@ -39,14 +40,15 @@ type Table struct {
 		flags         Flags         // flags that the table is to have
 		claimed       bool          // socket owns the table
 		lostResponses int           // number of transactions without a response
-		// generation is the number that the namespace's rules have unless another program has changed any since Verify
+		// generation is the expected nftables ruleset generation. A different value in the kernel means that another
+		// program has committed a change.
 		generation uint32
 
 		policy         Policy
 		barrier        *Barrier
 		balancers      map[string]Balancer
 		members        map[string]Group // the groups that have Remote
-		flowGeneration string           // flow generation of the sets that count flows; empty if none do
+		flowGeneration string           // which flow log sets are being filled, "a" or "b"; empty if none
 		logs           bool             // a tap has FlowLog
 		gateways       []gatewayAddr    // gateways that the base supports
 		noOffloads     bool             // the kernel is known to have no offloaded connections

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A set whose name begins with timeoutSets holds the taps with the same timeouts. An object "ct timeout" of the same
-// name is created and deleted with the set.
+// Taps with the same conntrack timeouts share a set whose name begins with timeoutSets. An object "ct timeout" of the
+// same name is created and deleted with the set.
 const (
 	timeoutSets = "timeout_"
 	timeoutName = timeoutSets + "%d_%06d_%d" // the protocol, and the seconds with and without replies

@@ -7,7 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
-// This file has what other packages use on every system. The rest of the package needs Linux.
+// This file declares the types that other packages need on every operating system. The rest of the package is
+// Linux-only.
 
 // Any means all protocols, all ICMP types or all ICMP codes.
 const Any = constraint.Any
@@ -59,11 +60,13 @@ func PrivateBlocks() []netip.Prefix {
 // Barrier keeps guests from beginning connections to [PrivateBlocks] and to the nodes of the cluster. A nil Barrier
 // closes nothing. A Barrier must not be changed once it is in use.
 type Barrier struct {
-	// Open are the ranges that the operator has opened. They precede all that follows.
+	// Open are the ranges that the operator has opened. They take precedence over the fields below.
 	Open []netip.Prefix
-	// Services pass at their own address, and at Nodes and Hosts. The table of the host decides about those of hosts.
+	// Services are allowed at their own address and at Nodes and Hosts. For hosts, the host's own table makes the final
+	// decision.
 	Services []Service
-	// Nodes are closed, also in Pool and at a public address. Hosts are further addresses of this host and of others.
+	// Nodes are always blocked, even if their address is public or in Pool. Hosts are further addresses of this host
+	// and of others.
 	Nodes, Hosts []netip.Addr
 	// Pool holds the public addresses of guests, which are open.
 	Pool []netip.Prefix
@@ -127,7 +130,7 @@ type Flow struct {
 	Src, Dst          netip.AddrPort // the ports are 0 except for TCP and UDP
 	// TCPFlags has FIN, SYN and RST of all packets, and ACK if it came with SYN.
 	TCPFlags uint8
-	// Packets counts a segment that a network interface is to divide as one packet. Bytes includes IP headers.
+	// Packets counts a large segment awaiting segmentation offload as one packet. Bytes includes IP headers.
 	Packets, Bytes uint64
 }
 
@@ -138,12 +141,12 @@ type Balanced struct{ Flows, Packets, Bytes uint64 }
 type NATCounters struct {
 	Packets, Bytes           uint64 // forwarded from the side that began the connection
 	ReplyPackets, ReplyBytes uint64 // forwarded to that side
-	Attempts                 uint64 // to begin a connection
-	Dropped                  uint64 // packets
+	Attempts                 uint64 // connection attempts
+	Dropped                  uint64 // dropped packets
 }
 
 // Timeouts holds the seconds after which an idle connection is no longer tracked. Zeros mean the kernel's times.
 type Timeouts struct {
 	TCP            int // timeout of an established connection
-	UDP, UDPStream int // without and with packets in both directions; both are set, or neither
+	UDP, UDPStream int // timeouts for unreplied and replied UDP flows; set both or neither
 }

@@ -49,12 +49,12 @@ func Serve(conn net.PacketConn, allow func(net.Addr) bool) error {
 			continue
 		}
 		r := make([]byte, 0, packetSize)
-		r = append(r, version<<3|modeServer, stratum, request[2], precision) // the client's interval
+		r = append(r, version<<3|modeServer, stratum, request[2], precision) // echo the client's poll interval
 		r = append(r, make([]byte, 8)...)                                    // delay and dispersion
 		r = appendTime(append(r, localClock...), received.Add(-time.Second)) // when the clock was last set
 		r = append(r, request[40:]...)                                       // when the client sent the request
 		r = appendTime(appendTime(r, received), time.Now())
-		_, _ = conn.WriteTo(r, from) // the client asks again
+		_, _ = conn.WriteTo(r, from) // on failure the client retries
 	}
 }
 

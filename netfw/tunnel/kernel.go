@@ -10,14 +10,14 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// InKernel reports whether the kernel has WireGuard. The question makes the kernel load the module, and needs no
+// InKernel reports whether the kernel has WireGuard. The lookup makes the kernel load the module, and needs no
 // privilege.
 func InKernel() bool {
 	_, err := netlink.GenlFamilyGet(unix.WG_GENL_NAME)
 	return err == nil
 }
 
-// kernel is the engine that the kernel has.
+// kernel is the engine that uses the kernel's WireGuard module.
 type kernel struct {
 	name   string
 	client *wgctrl.Client
@@ -33,7 +33,8 @@ func openInKernel(c Config, setUp func() error) (engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The same key and port as before end no session. The kernel compares the key with its own copy, which is clamped.
+	// Setting an unchanged key and port keeps existing sessions. The kernel compares the key with its own copy, which
+	// is clamped.
 	key := wgtypes.Key(c.Key.Bytes())
 	key[0], key[31] = key[0]&248, key[31]&127|64
 	settings := wgtypes.Config{PrivateKey: &key, ListenPort: new(int(c.Port))}

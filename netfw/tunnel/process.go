@@ -13,7 +13,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// process is the engine for kernels without WireGuard: wireguard-continue a tun device.
+// process is the engine for kernels without WireGuard: wireguard-go on a tun device.
 type process struct {
 	device *device.Device
 	known  map[PublicKey][]netip.Addr

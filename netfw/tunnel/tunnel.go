@@ -34,7 +34,7 @@ type Config struct {
 	MTU       int    // MTU of the device
 	Port      uint16 // UDP; the same on all hosts
 	Key       *ecdh.PrivateKey
-	InProcess bool // even if the kernel has WireGuard
+	InProcess bool // use wireguard-go even if the kernel has WireGuard
 	Log       *slog.Logger
 }
 
@@ -78,7 +78,8 @@ func (t *Tunnel) SetPeers(hosts map[netip.Addr]PublicKey) error {
 	if err != nil {
 		return fmt.Errorf("read the peers of the tunnel: %w", err)
 	}
-	want := map[PublicKey][]netip.Addr{} // a host that names the key of another takes no address from that other host
+	// Group by key, so that a host that claims another's key cannot displace its address.
+	want := map[PublicKey][]netip.Addr{}
 	for _, host := range slices.SortedFunc(maps.Keys(hosts), netip.Addr.Compare) {
 		want[hosts[host]] = append(want[hosts[host]], host)
 	}
@@ -112,7 +113,7 @@ func (t *Tunnel) peer(key PublicKey, addresses []netip.Addr) wgtypes.PeerConfig 
 	return p
 }
 
-// Close stops serving the device, which stays.
+// Close stops serving the device, but does not delete it.
 func (t *Tunnel) Close() { t.engine.close() }
 
 func addressesOf(allowed []net.IPNet) (all []netip.Addr) {

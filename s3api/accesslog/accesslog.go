@@ -40,7 +40,7 @@ type Log struct {
 	done sync.WaitGroup
 
 	memory  *throttle.Pool[string] // by the account of the logged bucket
-	dropped atomic.Int64           // records
+	dropped atomic.Int64           // number of dropped records
 
 	mu struct {
 		sync.Mutex
@@ -164,8 +164,8 @@ func (l *Log) Close(ctx context.Context) {
 	}
 }
 
-// deliver delivers all batches with at least least bytes, and those of crowded accounts. Batches that fail because ctx
-// is done are kept.
+// deliver delivers the batches whose size has reached least bytes, and all batches of accounts that have used half of
+// their memory limit. Batches that fail because ctx is done are kept.
 func (l *Log) deliver(ctx context.Context, least int) {
 	l.mu.Lock()
 	due := map[destination]*batch{}
@@ -201,7 +201,7 @@ func (l *Log) deliver(ctx context.Context, least int) {
 	}
 }
 
-// putBack returns a batch that was not delivered. Its records come before those that were added since.
+// putBack requeues a batch that was not delivered. Its records come before those that were added since.
 func (l *Log) putBack(d destination, b *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -167,7 +167,7 @@ func incomplete(cause error) error {
 		Msg: "You did not provide the number of bytes specified by the Content-Length HTTP header"}
 }
 
-// ended returns the error for a failed read within a body. If the source has ended, the client is the cause.
+// ended converts a read error in the middle of a body. An early EOF is the client's fault, and becomes IncompleteBody.
 func ended(err error) error {
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
 		return incomplete(io.ErrUnexpectedEOF)

@@ -12,14 +12,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
-// byReason holds the reasons of core whose S3 code has another name. All other reasons have the name of their code.
+// byReason maps the core error reasons whose S3 code has a different name. Every other reason is named after its code.
 var byReason = map[errs.Reason]Code{
 	budget.Exceeded:       QuotaExceeded,
 	object.MarkerNotFound: NoSuchKey,
 	object.PolicyOfOthers: MethodNotAllowed,
 }
 
-// byKind holds the codes for errors without a reason, or with one that is no S3 code.
+// byKind holds the codes for errors without a reason, or with one that is not an S3 code.
 var byKind = map[errs.Kind]Code{
 	errs.Internal:         InternalError,
 	errs.Invalid:          InvalidRequest,
@@ -137,7 +137,7 @@ func fromSignature(sig *sigv4.Error) *Error {
 	for _, d := range sig.Details {
 		e = e.With(d.Name, d.Value)
 	}
-	if code == SignatureDoesNotMatch { // a trace shows the key
+	if code == SignatureDoesNotMatch { // keep the cause, so that a trace shows the key
 		return e.WithCause(sig)
 	}
 	return e

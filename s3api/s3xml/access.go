@@ -27,7 +27,7 @@ type CORSRule struct {
 type AccessControlPolicy struct {
 	Owner *struct {
 		ID          string `xml:"ID"`
-		DisplayName string `xml:"DisplayName"` // returned with lists; ignored in requests
+		DisplayName string `xml:"DisplayName"` // present in ACL responses; ignored in requests
 	} `xml:"Owner"`
 	List *struct {
 		Grants []Grant `xml:"Grant"`

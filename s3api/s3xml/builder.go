@@ -10,7 +10,7 @@ type Doc struct {
 	b    []byte
 	root string
 
-	day  int64                    // days since 1970 of date
+	day  int64                    // the cached date, as days since 1970
 	date [len("2006-01-02T")]byte // date of the last time that was written; zero if there is none
 }
 
@@ -144,8 +144,8 @@ func (d *Doc) TimeText(t time.Time) {
 	d.b = appendClock(append(d.b, d.date[:]...), left/3_600_000, left/60_000%60, left/1000%60)
 }
 
-// ModifiedText is TimeText for the time of a version. An imported version keeps the milliseconds that the listings of
-// its source have shown, because tools that synchronize compare them.
+// ModifiedText is TimeText for the time of a version. An imported version keeps the milliseconds that its source server
+// listed, because sync tools compare them.
 func (d *Doc) ModifiedText(t time.Time, imported bool) {
 	d.TimeText(t)
 	if imported {

@@ -13,11 +13,12 @@ import (
 const (
 	maxDepth    = 16
 	maxElements = 70_000 // 10,000 parts with six elements each
-	// maxEquals limits the signs '=' between two signs '<'. encoding/xml reads all attributes of a tag at once.
+	// maxEquals limits the number of '=' characters between two '<' characters, and so the attributes per tag, which
+	// encoding/xml reads all at once.
 	maxEquals = 32 << 10
 
-	// For elements without a bound of their own. These are above Amazon's limits of keys, tags and the like, so that
-	// the caller can return Amazon's error for those.
+	// Default limits for elements that declare none. These are above Amazon's limits of keys, tags and the like, so
+	// that the caller can return Amazon's error for those.
 	maxText = 8 << 10 // bytes
 	maxList = 1000
 )

@@ -5,7 +5,7 @@ type ServerSideEncryptionConfiguration struct {
 	Rules []EncryptionRule `xml:"Rule"`
 }
 
-// EncryptionRule is its rule.
+// EncryptionRule is a rule of a ServerSideEncryptionConfiguration.
 type EncryptionRule struct {
 	Default *struct {
 		SSEAlgorithm   string `xml:"SSEAlgorithm"`

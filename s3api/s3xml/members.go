@@ -11,7 +11,7 @@ const maxMemberDepth = 32
 // Members returns the elements of a document by name, for the audit log. The value of an element is its text, or a map
 // of its children, or a list if the element is repeated. Comments, attributes and text beside elements are omitted, so
 // that padding cannot push an element out of a record. Only the type of a Grantee is kept, as "xsi:type", because it
-// decides which child counts. Of a malformed document, Members returns what precedes the fault.
+// decides which child counts. For a malformed document, Members returns the elements before the error.
 func Members(document []byte) map[string]any {
 	members, _ := content(newDecoder(document), 0).(map[string]any)
 	return members

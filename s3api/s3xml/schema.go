@@ -15,7 +15,7 @@ type Element struct {
 	Name     string
 	Must     bool // the element is required
 	Many     bool // the element may be repeated
-	MaxCount int  // how often, if Many is set; 0 is 1,000
+	MaxCount int  // maximum occurrences if Many is set; 0 is 1,000
 	MaxText  int  // in bytes; 0 is 8,192
 	Type     Type
 	Enum     []string // allowed values of a Text; nil allows all

@@ -27,7 +27,7 @@ func (w *Writer) AddBodies(devices []blobpool.Device, partitions int) error {
 	if w.prev != nil {
 		b.old.repo, b.old.chunks = w.repo, w.prev.Index
 	}
-	// Small partitions are listed together, because each listing of a device on another node takes a call.
+	// Small partitions are listed together, because each listing of a device on another node costs an RPC.
 	for p, span := 0, 1; p < partitions; {
 		before, end := w.m.Blobs, min(p+span, partitions)
 		if err := b.partitions(blobref.Partition(p), blobref.Partition(end)); err != nil {
@@ -69,6 +69,8 @@ type bodies struct {
 	waiting int       // entries in full
 }
 
+// partitions lists the partitions [from, to) on all devices, groups the replicas and fragments by blob, and adds each
+// blob once.
 func (b *bodies) partitions(from, to blobref.Partition) error {
 	var all []found
 	for _, d := range b.devices {

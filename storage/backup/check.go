@@ -9,7 +9,8 @@ import (
 	"slices"
 )
 
-// need calls fn for each piece that a backup consists of, for some pieces more than once.
+// need calls fn for each piece (content-addressed file) that a backup refers to, possibly more than once. length is the
+// minimum size that the index expects, or 0.
 func (r *Repository) need(ctx context.Context, m *Manifest, fn func(h Hash, length int64)) error {
 	for _, f := range m.Files {
 		for _, h := range f.Pieces {
@@ -37,7 +38,7 @@ func (r *Repository) need(ctx context.Context, m *Manifest, fn func(h Hash, leng
 // Report is the result of Verify.
 type Report struct {
 	Backups int
-	Files   int64 // read
+	Files   int64 // number of files read
 	Bytes   int64
 	Damage  []error // an error for each damaged or missing file, with its name and the backups that need it
 }
@@ -105,7 +106,7 @@ func (r *Repository) Verify(ctx context.Context, id string, pace func(context.Co
 			return nil, ctx.Err()
 		case errors.Is(err, ErrDamaged):
 			rep.Damage = append(rep.Damage, fmt.Errorf("%w (of backup %s)", err, join(u.by)))
-			// the repository may be read-only; the report names the piece anyway
+			// Mark the piece as damaged. This fails on a read-only repository, but the report still names the piece.
 			_ = r.target.Put(ctx, damagedDir+"/"+h.String(), nil)
 		case err != nil:
 			return nil, err

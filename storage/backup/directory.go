@@ -163,7 +163,7 @@ func (f *Directory) Lock(ctx context.Context) (context.Context, func() error, er
 		}
 		return nil, nil, fmt.Errorf("backup: lock %s: %w", f.dir, err)
 	}
-	// Interrupted backups leave these files. Any others are the operator's.
+	// Remove temporary files left by interrupted backups. Any other files in tmp belong to the operator.
 	left, _ := fs.Glob(os.DirFS(f.dir), "tmp/"+tempPattern) // fails only for a bad pattern
 	for _, name := range left {
 		if err := os.Remove(f.path(name)); err != nil {

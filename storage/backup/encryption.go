@@ -49,10 +49,11 @@ func Unlock(ctx context.Context, t Target, passphrase string) (*Repository, erro
 	return &Repository{target: &encrypted{t, aead}, nameKey: key[32:]}, err
 }
 
-// repositoryKeySize is the size of a key for AES-256, followed by one for the names of pieces.
+// repositoryKeySize is the combined size of the AES-256 key and the HMAC key that names pieces (content-addressed data
+// files).
 const repositoryKeySize = 64
 
-// Encrypt is like Unlock, but first makes an empty repository an encrypted one. The result is always encrypted.
+// Encrypt is like Unlock, but first enables encryption if the repository is empty. The result is always encrypted.
 func Encrypt(ctx context.Context, t Target, passphrase string) (*Repository, error) {
 	r, err := Unlock(ctx, t, passphrase)
 	if err != nil || r.Encrypted() {

@@ -12,8 +12,8 @@ import (
 )
 
 // A backup's index records where the data of each blob is stored. It is a list of entries sorted by (partition, id). It
-// is cut into chunks after IDs that end in certain bits, so that an unchanged chunk is the same piece in the next
-// backup:
+// is cut into chunks after IDs that end in certain bits, so that an unchanged chunk is stored as the same piece
+// (content-addressed file) in the next backup:
 //
 //	chunk   magic | version | number of pieces | their hashes | entries to the end
 //	entry   id | partition | size | length of the owner note | number of extents | extents

@@ -24,7 +24,7 @@ const timeFormat = "20060102T150405.000Z"
 type Manifest struct {
 	Format  int       `json:"format"`
 	Created time.Time `json:"created"` // when the snapshot was taken
-	// Number orders the backups of a repository, whatever the clock has done. It is 0 in backups of older releases.
+	// Number orders the backups of a repository, even if the clock has jumped. It is 0 in backups of older releases.
 	Number  int64  `json:"number,omitempty"`
 	Program string `json:"program,omitempty"`
 	// Scheduled indicates that the server has made the backup by its schedule, and may remove it by that schedule.
@@ -105,7 +105,7 @@ func (r *Repository) List(ctx context.Context) ([]Listed, error) {
 		if l.Err != nil && !errors.Is(l.Err, ErrDamaged) && !errors.Is(l.Err, ErrNewerFormat) {
 			return nil, l.Err
 		}
-		if l.Err == nil { // a damaged backup stays behind the one before it in time
+		if l.Err == nil { // an unreadable backup sorts right after its predecessor in time
 			last = l.Manifest.Number
 		}
 		numbers[l.name] = last

@@ -27,7 +27,8 @@ type Target interface {
 	String() string
 }
 
-// Hash is the SHA-256 of a piece, or its HMAC in an encrypted repository.
+// Hash is the SHA-256 of a piece, or its HMAC in an encrypted repository. A piece is an immutable data file that is
+// named by its Hash.
 type Hash [sha256.Size]byte
 
 // String returns the hash in hex.
@@ -70,7 +71,7 @@ func parsePieceName(name string) (h Hash, ok bool) {
 	return h, pieceName(h) == name
 }
 
-// Repository is a place with backups.
+// Repository is a set of backups stored in a Target. The backups share pieces.
 type Repository struct {
 	target  Target
 	nameKey []byte // nil unless the repository is encrypted

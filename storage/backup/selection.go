@@ -12,11 +12,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// MaxSpool is the size up to which a Selection fills its file.
+// MaxSpool is the maximum size of a Selection's spool file.
 const MaxSpool = 1 << 30
 
-// Selection reads chosen blobs of a backup in any order. Small blobs share pieces, so Select copies them to a file
-// first, and reads each piece once.
+// Selection reads chosen blobs of a backup in any order. Small blobs are packed together in pieces (repository files),
+// so Select copies them to a spool file first, and reads each piece once.
 type Selection struct {
 	manifest *Manifest
 	cache    pieceCache

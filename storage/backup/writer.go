@@ -37,7 +37,8 @@ type Options struct {
 	Pace func(ctx context.Context, n int) error
 }
 
-// uploads is the number of pieces that are written concurrently. Each needs a buffer of pieceSize.
+// uploads is the number of pieces (content-addressed data files) that are written concurrently. Each needs a buffer of
+// pieceSize.
 const uploads = 2
 
 // Writer writes one backup. It must not be used by several goroutines at once. The caller must call Close. The backup
@@ -48,7 +49,7 @@ type Writer struct {
 	prev   *Manifest // the newest trusted backup that can be read; nil if there is none
 	have   map[Hash]int64
 	m      Manifest
-	tables map[string]File // tables of the metadata store in prev, by name
+	tables map[string]File // prev's sstables, by name
 	unlock func() error
 	held   context.Context // canceled when the lock of the repository is lost
 	ctx    context.Context // canceled with held, and when a piece cannot be written
@@ -162,11 +163,12 @@ func (w *Writer) AddContent(data []byte) ([]Hash, error) {
 	return []Hash{h}, err
 }
 
-// logPiece is the size of the pieces of a log. A log only grows, so its earlier pieces are the same in the next backup.
+// logPiece is the piece size for write-ahead log files. A log only grows, so its earlier pieces are the same in the
+// next backup.
 const logPiece = 1 << 20
 
-// AddFile adds the file at path as a file of the metadata store. Tables never change, so a table that an earlier backup
-// has is not read again. Every other file is passed to check first.
+// AddFile adds the file at path as a file of the metadata store. SSTables never change, so a table that an earlier
+// backup has is not read again. Every other file is passed to check first.
 func (w *Writer) AddFile(name, path string, check func(ctx context.Context, path string) error) error {
 	f, err := os.Open(path)
 	if err != nil {

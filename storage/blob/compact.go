@@ -37,9 +37,9 @@ const (
 	moveBatchBytes = 32 << 20
 )
 
-// Compact copies the live regions of mostly dead segments to an active segment and removes the old files. A copy
-// replaces the original only after it is durable, and only if the blob was not deleted in the meantime. A file is
-// removed only after the index without it is durable. Only one compaction runs at a time.
+// Compact copies the live regions (stored blobs) of mostly dead segments to an active segment and removes the old
+// files. A copy replaces the original only after it is durable, and only if the blob was not deleted in the meantime. A
+// file is removed only after the index without it is durable. Only one compaction runs at a time.
 func (d *Device) Compact(ctx context.Context, o CompactOptions) (CompactStats, error) {
 	return await(d, changing, func() (CompactStats, error) { return d.compact(ctx, o) }, nil)
 }
@@ -122,7 +122,8 @@ func (x *index) compactable(s *segment) (dead float64, sparse bool) {
 	return 1 - float64(s.rec.live)/float64(max(s.rec.end-s.rec.holes-pageSize, 1)), s.rec.holes > 7*s.rec.live
 }
 
-// gainsByMoving reports whether the live bytes of a segment fit elsewhere, and the removal of its file frees its space.
+// gainsByMoving reports whether compacting a segment would free space: its live bytes fit elsewhere, and no snapshot
+// has a hard link to its file.
 func (d *Device) gainsByMoving(s *segment, live int64) bool {
 	if h, err := d.handles.acquire(s.number); err == nil {
 		defer d.handles.put(h)
@@ -201,6 +202,8 @@ type mover struct {
 	bytes   int64
 }
 
+// region copies one live blob into the current batch, and commits the batch once it is full. It skips deleted and
+// corrupt blobs.
 func (m *mover) region(ctx context.Context, live region) error {
 	d, p := m.d, live.place
 	r, err := d.find(live.ref(p.size))
@@ -213,7 +216,7 @@ func (m *mover) region(ctx context.Context, live region) error {
 	defer r.Close()
 	head, fl := r.header()
 	if r.place != p || fl != nil {
-		return nil // likewise
+		return nil // the blob has moved, or is corrupt and noteStuck reports it
 	}
 	if m.o.Limit != nil {
 		if err := m.o.Limit(ctx, int(p.region())); err != nil {
@@ -258,7 +261,7 @@ func (m *mover) commit(ctx context.Context) error {
 	return m.flush(ctx)
 }
 
-// flush commits the batch. All of its regions in one segment share a sync. The caller must hold life.
+// flush commits the batch. All of its regions in one segment share a sync. The caller must have called Device.enter.
 func (m *mover) flush(ctx context.Context) error {
 	defer m.abort()
 	rounds := make(map[*segment][]*entry)

@@ -49,7 +49,7 @@ type Device struct {
 
 	compactMu lock.Mutex    // held during a compaction
 	reclaimMu lock.Mutex    // held while a segment gets holes or is removed
-	reclaims  atomic.Uint64 // see find
+	reclaims  atomic.Uint64 // counts hole-punching passes, so that find can detect a race with one
 	noHoles   atomic.Bool   // the file system cannot punch holes
 
 	// removals is read-locked to delete blobs or segment files, and locked by a Hold.
@@ -75,7 +75,7 @@ type Device struct {
 	}
 	failure atomic.Pointer[error] // the error after which the device refuses writes
 
-	refused atomic.Int64 // bytes that a write has lacked; 0 once that much is free
+	refused atomic.Int64 // size of the last allocation refused for lack of space; 0 once that much is free
 
 	progress sync.Map   // Progress by Task
 	sweeping sync.Mutex // held by Prefetch
@@ -156,7 +156,8 @@ func (d *Device) open(ctx context.Context) error {
 	if d.dir, err = d.fs.OpenDir(d.segmentDir()); err != nil {
 		return fmt.Errorf("open directory: %w", err)
 	}
-	// Opening the index writes its log to a table, which Pebble repeats for as long as that fails.
+	// Opening the index flushes its WAL to an sstable, and Pebble retries a failed flush forever. So make sure that
+	// there is space, by removing the ballast file if necessary.
 	const indexTable = 4 << 20
 	if err := d.checkSpace(indexTable, 0); errors.Is(err, ErrNoSpace) && d.fs.Remove(d.ballastPath()) != nil {
 		return err

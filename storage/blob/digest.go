@@ -20,7 +20,7 @@ type Group struct {
 
 // Digest is a fingerprint of the blobs of a Group. IDs are random, so equal digests mean equal sets of blobs.
 type Digest struct {
-	IDs   blobref.ID // exclusive or
+	IDs   blobref.ID // XOR of the blob IDs
 	Blobs int64
 	Bytes int64 // total size of the whole blobs, even if the device has only fragments
 }
@@ -66,8 +66,8 @@ func (d *Device) digests(ctx context.Context, ringVersion uint64) (Digests, erro
 	return maps.Clone(x.digests), nil
 }
 
-// loadDigests computes x.digests, unless that was done before. Writers continue meanwhile, and record their changes.
-// The function has no context, because a caller that gives up comes back, and a large index would never be read to its
+// loadDigests computes x.digests, unless that was done before. Writers continue meanwhile, and record their changes. It
+// is deliberately not cancelable: if each caller's timeout restarted the scan, a large index would never be read to the
 // end.
 func (x *index) loadDigests() error {
 	x.loading.Lock()

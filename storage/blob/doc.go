@@ -1,6 +1,6 @@
 // Package blob stores immutable blobs on one device: a directory with large append-only segment files, and an index
-// from blobs to their places. The segments have a checksum for every 64 KiB. The index is small and can be rebuilt from
-// them.
+// from blobs to their locations. The segments have a checksum for every 64 KiB. The index is small and can be rebuilt
+// from them.
 //
 // # Guarantees
 //

@@ -42,7 +42,8 @@ var (
 type CorruptError struct {
 	Ref    blobref.Ref
 	Device blobref.DeviceID
-	// of the first byte of the blob data that cannot be read; 0 if the header is damaged, Ref.Size if the trailer is
+	// Offset is the first byte of the blob data that cannot be read: 0 if the header is damaged, Ref.Size if the
+	// trailer is.
 	Offset int64
 	Reason string
 	Err    error // error of the file system; may be nil

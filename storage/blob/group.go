@@ -4,12 +4,13 @@ import (
 	"sync"
 )
 
-// entry is a region that was written, but is not in the index yet.
+// entry is a region (a blob's bytes in a segment file) that has been written but is not yet in the index.
 type entry struct {
 	name
 	place place
 
-	// move is set for a copy. It is committed only if the blob is still at the place that it was copied from.
+	// move is set for a copy made by compaction. It is committed only if the blob is still at the place that it was
+	// copied from.
 	move   bool
 	from   place
 	source *segment // segment of from; nil if it was removed

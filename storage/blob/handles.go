@@ -15,7 +15,7 @@ type handles struct {
 	max  int
 	open func(uint32) (vfs.File, error)
 
-	opening sync.RWMutex // keeps a file that is being opened from outlasting remove; locked before mu
+	opening sync.RWMutex // keeps a concurrent open from re-adding a removed segment; locked before mu
 
 	mu     sync.Mutex
 	m      map[uint32]*handle
@@ -34,7 +34,7 @@ type handle struct {
 	readers map[extent]int // open readers of each region
 }
 
-// pin adds n to the readers of a region. A region with readers keeps its space.
+// pin adds n to a region's reader count. Reclaim does not free a region that has readers.
 func (h *handle) pin(p place, n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

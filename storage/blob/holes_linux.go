@@ -32,7 +32,7 @@ func punchHole(f vfs.File, e extent) error {
 	if e.end-e.off >= minSpliced && !hasSmallFolios(fd, &st) && !(evict(fd, e.off) && evict(fd, e.end-1)) {
 		return errInUse
 	}
-	if e.end > st.Size { // ext4 keeps blocks allocated beyond the end of a file, as by an aborted write
+	if e.end > st.Size { // extend the file first: ext4 does not free blocks past EOF, such as an aborted write's
 		if _, err := f.WriteAt([]byte{0}, e.end-1); err != nil {
 			return err
 		}

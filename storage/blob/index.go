@@ -12,10 +12,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
-// index maps blobs to their places. It can be rebuilt from the segments. So most changes are not synced, except for
-// deletions and for changes that must be durable before a file is removed. This is safe because after a crash the index
-// has the state after one of its batches: blobs, the records of their segments and the watermarks are changed in the
-// same batch, so a watermark is never ahead of the entries.
+// index maps blobs to their regions (byte ranges in segment files). It can be rebuilt from the segments, so only
+// deletions and changes that must precede a file's removal are synced at once. This is safe because recovery rescans
+// each segment from its watermark, the offset before which every region is either indexed or dead. Blob entries,
+// segment records and watermarks change in one atomic batch, so a watermark is never ahead of the entries.
 //
 // Lock order: index.mu before growing.mu.
 type index struct {
@@ -153,7 +153,7 @@ func (x *index) addSegment(s *segment) error {
 	return x.apply(b, false)
 }
 
-// seal records that s is complete and has a size.
+// seal records that s is complete and stores its final size.
 func (x *index) seal(s *segment, size int64) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -169,7 +169,7 @@ func (x *index) seal(s *segment, size int64) error {
 	return x.apply(b, false)
 }
 
-// clearTombs removes the tombs before the watermark. The caller must hold mu.
+// clearTombs removes the tombstones before the watermark, which recovery no longer needs. The caller must hold mu.
 func (x *index) clearTombs(b *pebble.Batch, s *segment) error {
 	kept := s.tombs[:0]
 	for _, off := range s.tombs {

@@ -9,7 +9,8 @@ import (
 // Info describes a committed blob.
 type Info struct {
 	Ref blobref.Ref
-	// only from Stat and Quarantined; nil from Each, because it is in the segment and not in the index
+	// Owner is the blob's back reference. Stat and Quarantined set it. Each leaves it nil, because it is stored in the
+	// segment, not the index.
 	Owner   blobref.BackRef
 	Created time.Time
 	Segment uint32

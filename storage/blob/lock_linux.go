@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockFile is like fsys.Lock, and conflicts with it. But Pebble also reserves the name of the file for the process, so
-// a disk that hangs would keep its replacement at the same path from being opened.
+// lockFile takes a file lock that conflicts with fsys.Lock. It avoids fsys.Lock itself because Pebble also reserves the
+// file name within the process, so a hung disk would keep its replacement at the same path from being opened.
 func lockFile(fsys vfs.FS, name string) (io.Closer, error) {
 	if vfs.Root(fsys) != vfs.Default {
 		return fsys.Lock(name)

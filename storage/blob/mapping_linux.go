@@ -12,10 +12,10 @@ import (
 // hugePage is the largest mapping that the kernel creates at once on CPUs with 4 KiB pages.
 const hugePage = 2 << 20
 
-// mapping is a range of a file in memory, for one pass from front to back.
+// mapping is a memory-mapped file range that is read once, from front to back.
 type mapping struct {
 	data     []byte // the range
-	pages    []byte // the range, from the multiple of hugePage before it
+	pages    []byte // data, extended back to a hugePage boundary
 	released int64  // no page before this is resident
 }
 
@@ -39,7 +39,7 @@ func (m *mapping) cached(at int64) bool {
 	return errno == 0 && state&1 != 0
 }
 
-// load maps data[start:end] now. A page fault that waited for the disk would block its thread, and delay the garbage
+// load prefaults data[start:end]. A page fault that waited for the disk would block its thread, and delay the garbage
 // collector and so all requests. Errors are ignored; kernels before 5.14 cannot do it.
 func (m *mapping) load(start, end int64) {
 	before := int64(len(m.pages) - len(m.data))
@@ -60,8 +60,8 @@ func (m *mapping) release(end int64, all bool) {
 	}
 }
 
-// guard returns the result of read, which reads the mapping. It returns false if a page is beyond the end of the file
-// or cannot be read from disk.
+// guard calls read, which accesses the mapping, and recovers from memory faults. It returns false if a page is beyond
+// the end of the file or cannot be read from disk.
 func (m *mapping) guard(read func() bool) (ok bool) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

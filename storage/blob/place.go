@@ -172,7 +172,7 @@ type segmentRecord struct {
 	end       int64 // end of the last region when the record was written
 	live      int64 // bytes of the regions that are in the index
 	blobs     int64
-	holes     int64 // bytes; left out of the encoding if 0
+	holes     int64 // bytes freed by hole punching; not encoded if 0
 }
 
 const segmentRecordLen = 43

@@ -31,7 +31,8 @@ func (d *Device) probe() {
 	d.probed.Store(&err)
 }
 
-// writeAndRead opens its file by name each time, and so notices a directory that was unmounted or removed.
+// writeAndRead writes, syncs and reads back a probe file. It opens the file by name each time, and so notices a
+// directory that was unmounted or removed.
 func (d *Device) writeAndRead() error {
 	f, err := d.fs.OpenReadWrite(d.fs.PathJoin(d.opts.Dir, "probe"), vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -55,8 +56,8 @@ func (d *Device) writeAndRead() error {
 
 func (d *Device) ballastPath() string { return d.fs.PathJoin(d.opts.Dir, "ballast") }
 
-// adjustBallast removes the ballast from a full file system, and creates it if there is space. The next probe repeats
-// what has failed.
+// adjustBallast removes the ballast from a full file system, and creates it if there is space. The next probe retries
+// after a failure.
 func (d *Device) adjustBallast() {
 	if errors.Is(d.checkSpace(1<<20, 0), ErrNoSpace) {
 		_ = d.fs.Remove(d.ballastPath())
@@ -72,8 +73,7 @@ func (d *Device) adjustBallast() {
 	}
 }
 
-// freesBallast reports whether err indicates that the file system is full, and the removal of the ballast has made
-// space.
+// freesBallast removes the ballast file if err means that the file system is full, and reports whether it did.
 func (d *Device) freesBallast(err error) bool {
 	return isNoSpace(err) && d.fs.Remove(d.ballastPath()) == nil
 }

@@ -39,7 +39,7 @@ func (d *Device) inspect(
 	return info, err
 }
 
-// inspect reads the header and, if deep is set, the rest of the region. Each read continues the previous read.
+// inspect reads the header and, if deep is set, the rest of the region. The reads are sequential.
 func (r *Reader) inspect(
 	ctx context.Context, deep bool, limit func(context.Context, int) error,
 ) (blobref.BackRef, *regionDamage, error) {
@@ -189,7 +189,7 @@ func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx con
 func (d *Device) Delete(ctx context.Context, refs ...blobref.Ref) error {
 	refs = slices.Clone(refs) // delete may outlast the call
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // after a disk hang, the replicas may be needed again
+	defer cancel() // cancel a delete stuck on a hung disk: the replicas may be needed again when it resumes
 	return d.run(changing, func() error { return d.delete(ctx, refs) }, nil)
 }
 

@@ -67,7 +67,7 @@ func (d *Device) find(ref blobref.Ref) (*Reader, error) {
 			if reclaims == d.reclaims.Load() {
 				return r, nil
 			}
-			_ = r.Close() // Reclaim may have seen the deletion of the blob, but not the reader
+			_ = r.Close() // retry: Reclaim may have seen the blob's deletion but missed this reader's pin
 			continue
 		}
 		if !oserror.IsNotExist(err) {

@@ -21,8 +21,8 @@ func (p place) extent() extent { return extent{p.off, p.off + p.region()} }
 var errInUse = errors.New("blob: the pages of the region are in use")
 
 // Reclaim returns the space of dead regions to the file system by punching holes into the segments, and returns the
-// number of bytes. It copies nothing, so it works on a full disk. It leaves for a later call what a reader or a
-// snapshot still uses, and what follows a blob that is being written. On a file system without holes it does nothing.
+// number of bytes. It copies nothing, so it works on a full disk. Regions that a reader or a snapshot still uses, or
+// that follow an in-flight write, are left for a later call. On a file system without holes it does nothing.
 func (d *Device) Reclaim(ctx context.Context) (int64, error) {
 	return await(d, changing, func() (int64, error) { return d.reclaim(ctx) }, nil)
 }
@@ -54,7 +54,7 @@ func (d *Device) reclaimSegment(s *segment) (freed int64, err error) {
 	defer d.leave()
 	d.reclaimMu.Lock()
 	defer d.reclaimMu.Unlock()
-	d.removals.RLock() // no snapshot begins
+	d.removals.RLock() // block new snapshots
 	defer d.removals.RUnlock()
 	h, err := d.handles.acquire(s.number)
 	if err != nil {
@@ -76,7 +76,8 @@ func (d *Device) reclaimSegment(s *segment) (freed int64, err error) {
 	if len(dead) == 0 {
 		return 0, nil
 	}
-	// No power failure may bring back a blob, or a watermark, that the holes contradict.
+	// Sync the index before punching, so that a power failure cannot restore a blob entry or a watermark that points
+	// into a hole.
 	if err := indexOf(d).sync(); err != nil {
 		return 0, err
 	}
@@ -126,7 +127,7 @@ func (d *Device) punch(s *segment, dead []extent) (holes []extent, failed error)
 // dead.
 func (x *index) extents(s *segment) (taken []extent, watermark int64, err error) {
 	x.mu.Lock()
-	if s.rec.state == stateOpen && s.grow != nil { // an aborted write has not moved the watermark
+	if s.rec.state == stateOpen && s.grow != nil { // advance the watermark past aborted writes
 		b := x.db.NewBatch()
 		defer b.Close()
 		s.rec.watermark, s.rec.end = s.grow.complete()

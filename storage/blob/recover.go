@@ -121,7 +121,8 @@ func (d *Device) setIndexAside() error {
 	return syncDir(d.fs, d.opts.Dir)
 }
 
-// recoverSegments compares the segment files with their records, and scans the segments after their watermarks.
+// recoverSegments compares the segment files with their records, and scans the segments from their watermarks, the
+// offsets up to which the index is known to be complete.
 func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 	start := time.Now()
 	if indexOf(d).outdated {
@@ -187,8 +188,8 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 		}
 	}
 	d.pickActive(numbers)
-	// After a read error the next start rebuilds again. An ordinary scan of the unread part would take the copies of
-	// compactions for dead, although their originals are gone.
+	// After a read error the next start rebuilds again. An ordinary scan of the unread part would treat blobs copied by
+	// compaction as dead, although their originals are gone.
 	if rebuild && readAll {
 		b := indexOf(d).db.NewBatch()
 		if err := b.Set([]byte{keyMeta}, []byte{indexVersion}, nil); err != nil {
@@ -203,7 +204,7 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 	return nil
 }
 
-// loadRecords reads the segment records and tombs.
+// loadRecords reads the segment records and tombstones.
 func (d *Device) loadRecords() error {
 	it, err := indexOf(d).db.NewIter(&pebble.IterOptions{
 		LowerBound: []byte{keySegment}, UpperBound: []byte{keyTomb + 1},
@@ -372,7 +373,7 @@ type tail struct {
 	zeroed      bool
 }
 
-// region determines whether a region is a blob or dead.
+// region decides whether a scanned region is a live blob or dead space, and queues live blobs for the index.
 func (t *tail) region(off int64, h *header) error {
 	p := place{segment: t.s.number, off: off, size: h.size, ownerLen: len(h.owner), created: h.created}
 	key := h.name()

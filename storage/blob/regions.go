@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Position is a place in the order in which a device stores its blobs. The zero value is the beginning.
+// Position is a cursor into a device's blobs in on-disk order. The zero value is the beginning.
 type Position struct {
 	Segment uint32 `json:"segment"`
 	Offset  int64  `json:"offset"`
@@ -17,7 +17,7 @@ type Position struct {
 
 func (p place) key() []byte { return pageKey(keyRegion, p.segment, p.off) }
 
-// putRegion adds both entries of a blob to b.
+// putRegion adds a blob's two index entries to b: one keyed by name, and one by disk position.
 func putRegion(b *pebble.Batch, r region) error {
 	var buf [64]byte
 	if err := b.Set(r.key(), r.place.append(buf[:0]), nil); err != nil {

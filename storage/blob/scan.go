@@ -71,7 +71,7 @@ func (s *scanner) find(p []byte) (*header, int64) {
 
 // regionDamage describes the damage of a region.
 type regionDamage struct {
-	off    int64 // in the blob data; the size of the data for the trailer
+	off    int64 // offset in the blob data; the blob's size if the trailer is damaged
 	reason string
 	err    error
 }

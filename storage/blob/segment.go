@@ -15,7 +15,8 @@ type segment struct {
 	// The record of the segment in the index, guarded by index.mu. rec.end of an open segment is updated only when the
 	// record is written; growing.end is the current one.
 	rec segmentRecord
-	// Offsets of deleted regions after the watermark, guarded by index.mu. Each has a tomb in the index.
+	// Offsets of deleted regions after the watermark (the offset from which recovery rescans), guarded by index.mu.
+	// Each has a tombstone in the index.
 	tombs []int64
 	// Live bytes that the last compaction could not copy, guarded by index.mu. Another attempt is useless while
 	// rec.live has the same value.
@@ -97,7 +98,7 @@ func (g *growing) takeClose() bool {
 	return !was
 }
 
-// lane assigns regions in the active segment of a class.
+// lane allocates regions in the active segment of one size class, small or large.
 type lane struct {
 	class  class
 	mu     sync.Mutex

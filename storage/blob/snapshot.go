@@ -15,7 +15,7 @@ var ErrReadOnly = errors.New("blob: snapshot is read-only")
 
 func (d *Device) snapshotDir() string { return d.fs.PathJoin(d.opts.Dir, "snapshots") }
 
-// Hold prevents that blobs of a device are removed: deletions, quarantines and the removal of segment files block until
+// Hold keeps a device's blobs from being removed: deletions, quarantines and the removal of segment files block until
 // Release. It is for taking a consistent snapshot of several devices and of the records that refer to their blobs, and
 // should be short.
 type Hold struct {
@@ -62,7 +62,7 @@ func (h *Hold) Snapshot(name string) (string, error) {
 		}
 		return nil
 	}, func() {
-		_ = d.fs.RemoveAll(dir) // otherwise at the next start
+		_ = d.fs.RemoveAll(dir) // if this fails, the next start removes it
 		late.Release()
 	})
 	if err != nil {

@@ -80,6 +80,8 @@ func (d *Device) Usage() Usage {
 	return u
 }
 
+// measureInTime runs measure in the background and waits up to 500 ms for it. After that it returns the previous
+// result, so that a hung disk does not block the caller.
 func (d *Device) measureInTime() Usage {
 	if d.opts.Timeout == 0 {
 		return d.measure()

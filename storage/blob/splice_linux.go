@@ -120,7 +120,7 @@ func (s *pipes) close() {
 }
 
 // splice sends a range through a pipe, and returns how many bytes were written. If the error is errNoSplice, the caller
-// must copy the rest. That is also the error for all damage, which the copy then finds and describes.
+// must copy the rest. Corruption also yields errNoSplice; the copy then detects and reports it.
 func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent int64, err error) {
 	if r.closed.Load() {
 		return 0, ErrClosed
@@ -181,7 +181,7 @@ func (r *Reader) fill(pipe *pipe, m *mapping, off, length int64) error {
 	cached := m.cached(end - 1)
 	if cached {
 		ok = pipe.fillFromMemory(run, skip, length)
-	} else { // while it waits for the disk, no part of the run counts as memory of the process
+	} else { // splice from the file, so that the run does not count toward RSS during the disk wait
 		ok = pipe.fillFromFile(int(r.h.file.Fd()), r.place.body()+start, skip, length)
 	}
 	if !cached || length < count*blockSize { // the pipe may lack pages of the first and the last block

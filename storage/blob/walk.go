@@ -36,7 +36,7 @@ type Walk struct {
 	Next Position `json:"next"`
 	End  uint32   `json:"end"` // the first segment that is newer than the walk
 
-	// For the task:
+	// The remaining fields are results that the task accumulates during the walk.
 	Checked  int64         `json:"checked,omitempty"`
 	Damaged  int64         `json:"damaged,omitempty"`
 	Suspects []blobref.Ref `json:"suspects,omitempty"`
@@ -64,8 +64,9 @@ func (d *Device) Walk(ctx context.Context, w *Walk, fn func(Info) error) error {
 	})
 }
 
-// Inspect returns the back reference of a blob from Walk, and verifies the whole blob if deep is set. Unlike Stat and
-// Verify it does not look up the blob, which may cost a seek. The errors are the same.
+// Inspect returns the back reference (the owner recorded in the header) of a blob that Walk reported, and verifies the
+// whole blob if deep is set. Unlike Stat and Verify it does not look up the blob, which may cost a seek. The errors are
+// the same.
 func (d *Device) Inspect(ctx context.Context, in Info, deep bool) (blobref.BackRef, error) {
 	return await(d, reading, func() (blobref.BackRef, error) {
 		if h, err := d.handles.acquire(in.Segment); err == nil {
@@ -80,7 +81,7 @@ func (d *Device) Inspect(ctx context.Context, in Info, deep bool) (blobref.BackR
 	}, nil)
 }
 
-// Progress returns what SaveProgress has stored; the zero value if the index was rebuilt since.
+// Progress returns the state that SaveProgress last stored, or the zero value if the index has been rebuilt since.
 func (d *Device) Progress(t Task) Progress {
 	stored, _ := d.progress.Load(t)
 	p, _ := stored.(Progress)

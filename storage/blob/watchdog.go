@@ -12,11 +12,11 @@ import (
 // ErrHung when any call to the disk is overdue. That work continues as if the disk were only slow, with its locks and
 // its buffers, and cleans up when it ends. So a disk that responds again is used again, without a recovery.
 
-// ticks is the number of steps in which Options.Timeout passes. Steps are counted, so a process that was stopped, or a
-// clock that jumps, makes no call overdue.
+// ticks is the number of watchdog ticks per Options.Timeout. Counting ticks instead of reading the clock means that a
+// suspended process or a clock jump cannot make a call overdue.
 const ticks = 10
 
-// watchdog notices overdue calls of one kind. A nil watchdog notices nothing.
+// watchdog detects disk calls of one kind, reads or writes, that exceed the timeout. A nil watchdog is disabled.
 type watchdog struct {
 	tick   atomic.Uint32           // stands still while a call is overdue
 	calls  [ticks + 2]atomic.Int32 // number of calls that are running, by the tick at which they began
@@ -88,7 +88,7 @@ type access bool
 
 const (
 	reading  access = false
-	changing access = true // and reading
+	changing access = true // may wait for both writes and reads
 )
 
 // await returns the result of work, or ErrHung as soon as a call to the disk is overdue. If a call is overdue already,
@@ -147,8 +147,8 @@ func (d *Device) run(a access, work func() error, abandoned func()) error {
 	return err
 }
 
-// SetOnlyDevice says whether requests have no other device to go to. If so, methods wait for the disk as long as it
-// takes. Err and Usage still report overdue calls.
+// SetOnlyDevice tells the device whether it is the only one, so that requests cannot fail over. If so, methods wait for
+// the disk as long as it takes. Err and Usage still report overdue calls.
 func (d *Device) SetOnlyDevice(only bool) { d.onlyDevice.Store(only) }
 
 // Err returns why the device should get no writes now: ErrFailed, ErrHung, or the error of its last probe. It does not

@@ -8,7 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// watchedFS shows all calls of a device and of its index to the device's watchdogs.
+// watchedFS wraps the file system of a device and its index. It registers every call with the device's watchdogs, which
+// detect a hung disk.
 type watchedFS struct {
 	vfs.FS
 	d *Device
@@ -24,8 +25,8 @@ func (f watchedFS) Unwrap() vfs.FS { return f.FS }
 
 var errReplaced = errors.New("blob: the directory of the device was replaced")
 
-// replaced reports whether the device was abandoned while its disk hung, and its path now leads elsewhere. Work that
-// continues then must change nothing by name, because the files of a new disk have the same names.
+// replaced reports whether the device was abandoned while its disk hung, and its path now leads elsewhere. Operations
+// that resume after the hang must then not modify files by path, because the files of a new disk have the same names.
 func (f watchedFS) replaced() bool {
 	if !f.d.abandoned.Load() || f.d.home == nil {
 		return false
@@ -41,7 +42,8 @@ func (f watchedFS) wrap(file vfs.File, err error) (vfs.File, error) {
 	return watchedFile{file, f.d}, nil
 }
 
-// Write is used by the index, which does not survive a refused write.
+// Write retries once if the disk was full and the device could free its ballast (reserved space). Write is used by the
+// index, which cannot recover from a failed write.
 func (f watchedFile) Write(p []byte) (int, error) {
 	defer f.d.writes.begin().end()
 	n, err := f.File.Write(p)

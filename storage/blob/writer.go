@@ -23,7 +23,8 @@ const writeAlignment = 256 << 10
 // Writer writes a blob. It must not be used by several goroutines at once.
 //
 // A small blob is buffered in memory and written at once by Commit. So aborting it costs nothing, and a slow client
-// blocks no other writer. A large blob gets its region at the beginning, and is written through a buffer.
+// blocks no other writer. A large blob reserves its region (its byte range in a segment file) up front, and is written
+// through a buffer.
 type Writer struct {
 	d      *Device
 	head   header
@@ -49,7 +50,7 @@ type Writer struct {
 
 	err  error // the first error; returned by all further calls
 	done bool  // the caller may no longer use the other fields
-	hung error // why done is set, unless by Commit or Abort
+	hung error // the ErrHung error, if a hung disk ended the write
 }
 
 // Create returns a writer for a blob of ref.Size bytes. The caller must call Commit or Abort. The error may be
@@ -128,7 +129,8 @@ func (d *Device) writers() int {
 	return len(d.writing.names)
 }
 
-// newWriter begins a region in the buffer. It does not retain the back reference.
+// newWriter returns a writer whose buffer holds the encoded header. For a large blob it also reserves the region. It
+// does not retain h.owner.
 func (d *Device) newWriter(h header) (*Writer, error) {
 	w := &Writer{d: d, head: h, region: h.region(), seed: blockSeed(h.name())}
 	if w.region+pageSize > d.opts.SegmentSize {

@@ -7,9 +7,9 @@ import (
 
 // Space describes device capacity, in raw disk bytes. The JSON names are those of the admin API.
 type Space struct {
-	Usable      int64 `json:"usableBytes"`      // the sum of the others; without the reserve and other files
-	Used        int64 `json:"usedBytes"`        // by blobs
-	Reclaimable int64 `json:"reclaimableBytes"` // total size of deleted blobs, and not yet returned to the file system
+	Usable      int64 `json:"usableBytes"`      // sum of the fields below; excludes the reserve and other files
+	Used        int64 `json:"usedBytes"`        // space occupied by blobs
+	Reclaimable int64 `json:"reclaimableBytes"` // space of deleted blobs that is not yet returned to the file system
 	Free        int64 `json:"freeBytes"`
 }
 
@@ -22,10 +22,10 @@ func (u DeviceUsage) Space() Space {
 // Capacity is the space of the working devices of a region.
 type Capacity struct {
 	Space
-	// Available is the size of the further large objects that fit, with their redundancy, until the first device is
-	// full.
+	// Available is how many more bytes of large objects can be stored, allowing for redundancy, before the first device
+	// is full.
 	Available int64 `json:"availableBytes"`
-	// Left is the disk space that those objects use.
+	// Left is the raw disk space that storing Available bytes would consume.
 	Left int64 `json:"-"`
 }
 

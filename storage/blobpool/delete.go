@@ -46,7 +46,7 @@ func (p *Pool) Delete(ctx context.Context, refs ...blobref.Ref) error {
 		if rd, ok := v.ring.Device(d.id); !ok || rd.State == ring.Failed {
 			continue
 		}
-		if d.remote != nil { // a request about each blob would fail too
+		if d.remote != nil { // checking each blob with mayHold would fail too
 			return &DeleteError{Refs: refs, Err: fmt.Errorf("device %d: %w", d.id, errs[i])}
 		}
 		for _, ref := range refs {

@@ -6,11 +6,13 @@
 //   - [Writer.Commit] returns nil only after a majority of the replicas (ring.Ring.Quorum) is durable. The others are
 //     completed in the background. If one of them fails, it is reported as damage.
 //   - If the ring has an erasure code, a large blob is encoded while it arrives. Commit then needs one fragment more
-//     than a read does, each in another failure domain. Where devices are missing for that, the blob gets replicas.
+//     than a read does, each in another failure domain. If there are too few devices for that, the blob is replicated
+//     instead.
 //   - A read finds a blob in whichever form the devices have it, even while the blob is moved or converted.
 //   - If the devices of several nodes accept data, that majority is on at least two nodes.
 //   - If a device fails during a write, the write continues as long as a majority is possible. Devices that are known
-//     to be failed, suspect or full when the write begins are replaced by handoffs.
+//     to be failed, suspect or full when the write begins are replaced by handoffs: fallback devices that stand in for
+//     the partition's assigned devices, its primaries.
 //   - If a replica is missing or damaged, or its device has an I/O error, a read continues with the next replica at the
 //     same offset. Before it returns an error, it has tried all devices: first the primaries, and last the failed
 //     devices. It never returns data that was not verified.

@@ -24,7 +24,7 @@ var (
 	ErrSize = errors.New("blobpool: size differs from the announced one")
 	// ErrClosed means that the pool, reader or writer was closed.
 	ErrClosed = errors.New("blobpool: closed")
-	// ErrHandoff is reported as the damage of a primary that was skipped when a blob was written.
+	// ErrHandoff is the Damage.Err for an assigned device that a write skipped in favor of a handoff (fallback) device.
 	ErrHandoff = errors.New("blobpool: written to a handoff")
 )
 

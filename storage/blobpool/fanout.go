@@ -16,8 +16,9 @@ import (
 // Limits for a blob that is written to several devices. At most queueLen+2 chunks are in memory at a time, or three
 // for each fragment. Both sizes are multiples of erasure.CellSize.
 const (
-	chunkSize  = 256 << 10
-	shortChunk = 64 << 10 // while more than maxWhole chunks are being filled: there may be thousands of slow clients
+	chunkSize = 256 << 10
+	// Used while more than maxWhole chunks are being filled, to save memory with thousands of slow clients.
+	shortChunk = 64 << 10
 	maxWhole   = 64
 	queueLen   = 4
 	// devices buffer blobs up to this size in memory, so the caller's goroutine writes all replicas
@@ -63,12 +64,12 @@ type fanout struct {
 	cur     []*chunk     // one for all replicas, or one for each fragment; empty after a flush
 	short   bool         // the current chunks are short
 	taken   int64        // bytes of the blob data that were put into chunks
-	sent    int64        // bytes that each lane has got
+	sent    int64        // bytes sent to each lane
 	lanes   []*lane
 	running sync.WaitGroup
 
 	// These are set before the queues are closed.
-	finish func(*replica) // takes the result of each commit; nil to abort
+	finish func(*replica) // receives the result of each commit; nil to abort
 	ctx    context.Context
 }
 
@@ -170,7 +171,7 @@ func (f *fanout) drop() {
 	f.cur = f.cur[:0]
 }
 
-// encode pads the chunks of the data fragments, and adds those of the parity fragments.
+// encode pads the data chunks to equal length and computes the parity chunks.
 func (f *fanout) encode() error {
 	f.grow(f.width())
 	fragments, n := make([][]byte, f.width()), f.cur[0].n

@@ -11,8 +11,8 @@ import (
 )
 
 // startFragments opens a writer for every fragment, each in another failure domain. A device that is not healthy, or
-// refuses, is replaced by a handoff. If that is not possible, startFragments opens nothing and returns false: the blob
-// then gets replicas, which the replicator converts later.
+// refuses, is replaced by a handoff (fallback) device. If that is not possible, startFragments opens nothing and
+// returns false: the blob then gets replicas, which the replicator converts later.
 func (w *Writer) startFragments(ctx context.Context, v *view) bool {
 	healthy := func(id blobref.DeviceID) bool { d := v.device(id); return d != nil && d.health() == Healthy }
 	p := w.ref.Partition
@@ -42,13 +42,15 @@ func (w *Writer) startFragments(ctx context.Context, v *view) bool {
 		}
 		ids[i] = all[handoff]
 	}
-	// With that many fragments the write can continue, but it is not acknowledged: see ensureRedundancy.
+	// The write can continue as long as enough fragments remain to read the blob. Acknowledging it takes one more: see
+	// ensureRedundancy.
 	w.view, w.skipped, w.quorum = v, skipped, int(v.ring.Code().Data)
 	return len(ids) > 0
 }
 
-// ensureRedundancy returns nil once a blob whose durable fragments suffice to read it also survives a loss. That takes
-// one more fragment. If the other devices have failed during the write, or are late, it writes replicas instead.
+// ensureRedundancy makes sure that a newly written, readable blob can also survive the loss of a device, which takes
+// one fragment more than the quorum. If the remaining devices have failed or are too slow, it writes full replicas
+// instead.
 func (w *Writer) ensureRedundancy(ctx context.Context, c *commitment) error {
 	late := time.NewTimer(w.p.cfg.StallTimeout / 5)
 	defer late.Stop()

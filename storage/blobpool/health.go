@@ -24,7 +24,7 @@ type device struct {
 	idle    chan struct{} // closed when the device is retired and no longer used
 	once    sync.Once
 
-	writing       atomic.Int64 // writers
+	writing       atomic.Int64 // number of active writers
 	failed        atomic.Bool  // set by MarkFailed
 	suspect, full period
 	stalls        atomic.Int64 // writers that are stalled
@@ -32,7 +32,7 @@ type device struct {
 	corrupt       atomic.Int64
 }
 
-// period is a span of time that does not depend on the time of day.
+// period is a timed state, such as "suspect for 30 seconds". It uses the monotonic clock.
 type period struct{ end atomic.Pointer[time.Time] }
 
 func (p *period) begin(length time.Duration) { p.end.Store(new(time.Now().Add(length))) }

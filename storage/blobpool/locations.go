@@ -21,7 +21,8 @@ type Location struct {
 // Locations are locations of one blob. During a conversion they have replicas and fragments, or several codes.
 type Locations []Location
 
-// CodeOf returns the erasure code that a ring wants for a blob; the zero value for replicas.
+// CodeOf returns the erasure code that the ring prescribes for a blob, or the zero value if the blob should be
+// replicated.
 func CodeOf(rg *ring.Ring, ref blobref.Ref) blobref.Code {
 	if ref.Size < blobref.MinCoded {
 		return blobref.Code{}
@@ -29,7 +30,7 @@ func CodeOf(rg *ring.Ring, ref blobref.Ref) blobref.Code {
 	return rg.Code()
 }
 
-// Placement returns where a ring wants a blob: its fragments by index, or its replicas.
+// Placement returns the locations that the ring assigns to a blob's fragments, in index order, or to its replicas.
 func Placement(rg *ring.Ring, ref blobref.Ref) (ls Locations) {
 	if CodeOf(rg, ref).IsZero() {
 		return ReplicaPlacement(rg, ref)
@@ -40,7 +41,7 @@ func Placement(rg *ring.Ring, ref blobref.Ref) (ls Locations) {
 	return ls
 }
 
-// ReplicaPlacement returns where a ring wants a blob as long as the blob has replicas.
+// ReplicaPlacement returns the locations that the ring assigns to a blob while it is stored as replicas.
 func ReplicaPlacement(rg *ring.Ring, ref blobref.Ref) (ls Locations) {
 	for _, id := range rg.Devices(ref.Partition) {
 		ls = append(ls, Location{id, ref})
@@ -101,7 +102,8 @@ func (ls Locations) Tolerates(rg *ring.Ring) (most int) {
 		return -1
 	}
 	for _, c := range ls.Codes() {
-		// A maximum matching of fragments and domains: the loss of a domain takes at most one matched fragment.
+		// Compute a maximum bipartite matching of fragments to failure domains. Losing a domain then loses at most one
+		// matched fragment.
 		same, matched := ls.WithCode(c), make(map[int]blobref.Fragment)
 		var match func(f blobref.Fragment, seen map[int]bool) bool
 		match = func(f blobref.Fragment, seen map[int]bool) bool {

@@ -63,8 +63,9 @@ type Pool struct {
 	codec               erasure.Codec
 	run                 run
 
-	mu         sync.Mutex     // serializes changes of view
-	background sync.WaitGroup // replicas of large blobs, commits after the quorum, and deletions of failed writes
+	mu sync.Mutex // serializes changes of view
+	// Goroutines that write large blobs, finish commits after the quorum, and clean up failed writes.
+	background sync.WaitGroup
 }
 
 // view is a consistent pair of ring and devices. It is immutable.

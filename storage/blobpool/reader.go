@@ -34,8 +34,8 @@ func (p *Pool) Open(ctx context.Context, ref blobref.Ref) (*Reader, error) {
 	return p.OpenRange(ctx, ref, 0, 0)
 }
 
-// OpenRange is like Open for a caller that will read n bytes from offset off on, in order. Unless n is 0, it takes for
-// granted that fragments are in their places, so a missing blob may be reported only by the first read.
+// OpenRange is like Open for a caller that will read n bytes from offset off on, in order. Unless n is 0, it assumes
+// that fragments are on their assigned devices, so a missing blob may be reported only by the first read.
 func (p *Pool) OpenRange(ctx context.Context, ref blobref.Ref, off, n int64) (*Reader, error) {
 	r := &Reader{p: p, ref: ref, off: off, n: n}
 	p.clientBytes.Add(n)
@@ -140,7 +140,7 @@ func (r *Reader) drop(err error) {
 	if r.d != nil {
 		r.fault(r.d, r.ref, err)
 	}
-	_ = r.closeCurrent() // only read
+	_ = r.closeCurrent() // nothing was written, so the error does not matter
 }
 
 func (r *Reader) closeCurrent() (err error) {

@@ -33,7 +33,7 @@ func (p *Pool) Owner(ctx context.Context, from Locations) (blobref.BackRef, erro
 	return nil, why
 }
 
-// Sources returns the locations of from that Rebuild reads in order to write to, unless they turn out to be damaged.
+// Sources returns the subset of from that Rebuild(from, to) will read, unless some turn out to be damaged.
 func (p *Pool) Sources(from, to Locations) (sources Locations) {
 	from = p.view.Load().byCost(from)
 	for _, l := range to {
@@ -51,9 +51,10 @@ func (p *Pool) Sources(from, to Locations) (sources Locations) {
 	return sources
 }
 
-// Rebuild writes replicas or fragments from verified data of other locations. It returns the locations
-// of to that are durable now, and the errors of the rest. The error is ErrNotFound if the blob was deleted, and
-// blob.ErrBusy if another writer is at work. Rebuild deletes nothing, so it may be interrupted at any time.
+// Rebuild writes replicas or fragments from verified data of other locations. It reads the locations in from and writes
+// those in to. It returns the destinations that are now durable, and the errors of the rest. The error is ErrNotFound
+// if the blob was deleted, and blob.ErrBusy if another writer is at work. Rebuild deletes nothing, so it may be
+// interrupted at any time.
 func (p *Pool) Rebuild(ctx context.Context, from, to Locations) (done Locations, err error) {
 	v := p.view.Load()
 	from = v.byCost(from)

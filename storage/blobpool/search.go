@@ -42,7 +42,7 @@ func (r *Reader) tryPrimaries(ctx context.Context, v *view) bool {
 }
 
 // search queries widening sets of devices: the partition's devices, all healthy devices, and all devices. The last step
-// is repeated, because the moves of other nodes are not counted.
+// is repeated, because another node may have moved the blob meanwhile, which Pool.moves does not reflect.
 func (r *Reader) search(ctx context.Context, v *view) bool {
 	healthy := func(d *device) bool { return d.health() <= Full }
 	near := func(d *device) bool {
@@ -152,7 +152,7 @@ func (r *Reader) try(ctx context.Context, d *device) bool {
 		return false
 	}
 	r.cur, r.d = br, d
-	for _, id := range r.missing { // now that the blob is known to exist
+	for _, id := range r.missing { // report missing replicas, now that the blob is known to exist
 		if r.p.Ring().IsPrimary(r.ref.Partition, id) {
 			r.p.report(Damage{r.ref, id, blob.ErrNotFound})
 		}

@@ -16,7 +16,7 @@ type Writer struct {
 	p        *Pool
 	ref      blobref.Ref
 	owner    blobref.BackRef
-	view     *view // from which the devices were chosen
+	view     *view // the view from which the devices were chosen
 	quorum   int
 	written  int64
 	ended    bool
@@ -50,7 +50,7 @@ func (p *Pool) CreateAs(ctx context.Context, ref blobref.Ref, owner blobref.Back
 	return p.create(ctx, ref, owner, true)
 }
 
-// create implements CreateAs. Unless mayEncode is set, it writes replicas whatever the ring wants.
+// create implements CreateAs. Unless mayEncode is set, it writes replicas even if the ring prescribes erasure coding.
 func (p *Pool) create(ctx context.Context, ref blobref.Ref, owner blobref.BackRef, mayEncode bool) (*Writer, error) {
 	if ref.Size < 0 || ref.Size > MaxBlob {
 		return nil, fmt.Errorf("%w: %d bytes: at most %d", ErrTooLarge, ref.Size, MaxBlob)
@@ -70,8 +70,8 @@ func (p *Pool) create(ctx context.Context, ref blobref.Ref, owner blobref.BackRe
 			break
 		}
 		if err == nil {
-			// The ring or the devices have changed. A chosen device may have to be emptied, and whoever does that
-			// checks Writing only after the change. So choose the devices again.
+			// The ring or the devices have changed. A chosen device may now be draining, and the drain checks Writing
+			// only after the change. So choose the devices again.
 			w.abandon()
 			continue
 		}
@@ -83,8 +83,8 @@ func (p *Pool) create(ctx context.Context, ref blobref.Ref, owner blobref.BackRe
 	return w, nil
 }
 
-// start opens a writer on as many devices as the partition has replicas. It prefers healthy primaries, then healthy
-// handoffs, then devices with recent errors.
+// start opens a writer on as many devices as the partition has replicas. It prefers healthy primaries (the devices that
+// the ring assigns), then healthy handoffs (fallback devices), then devices with recent errors.
 func (w *Writer) start(ctx context.Context, v *view) error {
 	primaries := v.ring.Devices(w.ref.Partition)
 	if len(primaries) == 0 {

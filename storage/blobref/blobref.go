@@ -44,7 +44,7 @@ type DeviceID uint16
 // maps ID to a location.
 //
 // A record always refers to the whole blob, and does not say whether the devices hold replicas or fragments. So a blob
-// can be converted without a change of its record. Only calls of a device name a fragment.
+// can be converted without a change of its record. Fragment is set only in calls to a device.
 type Ref struct {
 	ID        ID
 	Partition Partition

@@ -12,8 +12,8 @@ const (
 // and a sync, so smaller blobs are always stored as replicas. Readers rely on this value: it must never be raised.
 const MinCoded = 512 << 10
 
-// Code is a Reed-Solomon erasure code. A blob is stored as Data+Parity fragments, and any Data of them give the blob.
-// The zero value means replicas. Package erasure defines the bytes of the fragments.
+// Code is a Reed-Solomon erasure code. A blob is stored as Data+Parity fragments, and any Data of them suffice to
+// reconstruct it. The zero value means replicas. Package erasure defines the bytes of the fragments.
 type Code struct{ Data, Parity uint8 }
 
 // IsZero reports whether c means replicas.
@@ -70,7 +70,7 @@ func (r Ref) FragmentRef(c Code, index int) Ref {
 	return r
 }
 
-// Blob returns the reference to the blob of which r names a fragment or a replica.
+// Blob returns the reference to the whole blob, given a reference to one of its fragments or replicas.
 func (r Ref) Blob() Ref {
 	if f := r.Fragment; !f.IsZero() {
 		r.Size, r.Fragment = r.Size*int64(f.Code.Data)-int64(f.Padding), Fragment{}

@@ -39,7 +39,9 @@ func support(samples []Sample, wall time.Time) (witnesses int, confirmed bool) {
 	return witnesses, confirmed
 }
 
-// compare sets the verdict. Operator confirmation counts only without a majority. The caller has the lock mu.
+// compare sets g.verdict by comparing the local clock with the other nodes' samples. others is the number of other
+// nodes, including those that did not respond. The majority decides; an operator's confirmation counts only if there is
+// no majority. The caller holds g.mu.
 func (g *Guard) compare(samples []Sample, others int) {
 	own, majority := g.sample(), (others+1)/2+1
 	witnesses, confirmed := support(samples, own.Wall)

@@ -35,11 +35,12 @@ const (
 	// MaxStop is the longest server downtime after which the clock is still trusted.
 	MaxStop = 7 * 24 * time.Hour
 
-	// The steady time follows a tolerated jump by one part in slew, so that many small jumps add up to a large one.
+	// slew limits how fast the steady time catches up with a tolerated jump: by 1/slew of the elapsed time. Many small
+	// jumps therefore add up and are detected.
 	slew = 100
 	// noise is the largest clock difference that is ignored.
 	noise = time.Second
-	// firstComparison is how long a node may take for its first comparison before Status reports that.
+	// firstComparison is the grace period after startup during which Status does not report ErrNotCompared.
 	firstComparison = 30 * time.Second
 )
 
@@ -64,22 +65,22 @@ type Config struct {
 // Guard watches the clock of one server. It is safe for concurrent use.
 type Guard struct {
 	cfg    Config
-	opened time.Duration // monotonic
+	opened time.Duration // monotonic clock reading at Open
 
 	checking lock.Mutex // serializes Check and Confirm, and guards the next fields
 	checked  uptime
 	saved    record
-	logged   bool // the doubt
+	logged   bool // the loss of trust has been logged
 
 	mu        sync.RWMutex
 	origin    time.Time // the steady time when the monotonic clock was zero
 	corrected time.Time
 	verdict   error // result of the last comparison
-	confirmed bool  // by the operator, and no majority has shared the clock since
+	confirmed bool  // the operator confirmed the clock, and no majority has agreed with it since
 	lagging   bool  // see kv.Time.Lagging
 }
 
-// Open reads what earlier starts have recorded, and makes the first Check. The caller must call Run.
+// Open loads the state saved by earlier runs and performs the first Check. The caller must call Run.
 func Open(ctx context.Context, cfg Config) (*Guard, error) {
 	g := &Guard{cfg: cfg, verdict: ErrNotCompared}
 	if err := g.load(ctx); err != nil {
@@ -104,7 +105,7 @@ func (g *Guard) Run(ctx context.Context) {
 	}
 }
 
-// read returns the wall clock, and by how much it is ahead of the steady time. The caller has the lock mu.
+// read returns the wall clock, the steady time, and how far the wall clock is ahead. The caller holds g.mu.
 func (g *Guard) read() (wall, steady time.Time, ahead time.Duration) {
 	wall, monotonic := g.cfg.Machine.Clocks()
 	steady = g.origin.Add(monotonic)
@@ -205,9 +206,9 @@ func (g *Guard) correct(to time.Time) {
 	g.origin, g.lagging = origin, false
 }
 
-// Confirm declares the clock of this server right, and with it the clocks of the nodes that agree. It changes nothing
-// if the clock is trusted. The error is ErrOutvoted, or one of the metadata store; the next Check then tries to record
-// again.
+// Confirm records the operator's statement that this server's clock is correct, which extends to the nodes that agree
+// with it. It changes nothing if the clock is trusted. The error is ErrOutvoted, or a metadata store error, in which
+// case the next Check retries the save.
 func (g *Guard) Confirm(ctx context.Context) error {
 	wall, monotonic := g.cfg.Machine.Clocks() // the time that the operator means, even if the clock jumps again
 	g.Check(ctx)

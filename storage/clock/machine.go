@@ -49,7 +49,7 @@ type uptime struct {
 }
 
 func readUptime(m Machine) (u uptime) {
-	for { // again if the process was stopped between the readings
+	for { // retry if the process was paused between the readings
 		_, u.monotonic = m.Clocks()
 		u.boot, u.sinceBoot = m.Boot()
 		if _, after := m.Clocks(); after-u.monotonic < noise/2 {

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// RowPrefix and the id of a node are the key of the node's record in the control shard.
+// RowPrefix, followed by a node ID, is the key of that node's clock record in the control shard.
 const RowPrefix = "clock."
 
 const (
@@ -29,7 +29,8 @@ type record struct {
 	Lagging   bool          `json:"lagging,omitempty"`
 }
 
-// load continues the steady time of the last record.
+// load restores the steady time (the guard's jump-free clock) from the last record, and advances it by the downtime if
+// that is plausible.
 func (g *Guard) load(ctx context.Context) error {
 	last, err := g.lastRecord(ctx)
 	if err != nil {
@@ -53,7 +54,7 @@ func (g *Guard) load(ctx context.Context) error {
 }
 
 // lastRecord returns the record of this node. A new node, or a server that was restored from a backup, inherits the
-// newest record of another node, and with it that node's doubt.
+// newest record of another node, including any clock jump that it shows.
 func (g *Guard) lastRecord(ctx context.Context) (last record, _ error) {
 	err := kv.Read(ctx, g.cfg.Store, kv.Control, func(v kv.View) (err error) {
 		it := v.Scan(kv.ScanOptions{Lower: []byte(RowPrefix), Upper: keys.PrefixEnd([]byte(RowPrefix))})
@@ -72,7 +73,8 @@ func (g *Guard) lastRecord(ctx context.Context) (last record, _ error) {
 
 func (g *Guard) row() []byte { return []byte(RowPrefix + g.cfg.Node) }
 
-// save writes the record if it is old, or no longer true. The caller has the lock checking.
+// save writes the record if the saved one is older than saveInterval or the state has changed. The caller holds
+// g.checking.
 func (g *Guard) save(ctx context.Context) error {
 	g.mu.RLock()
 	now := readUptime(g.cfg.Machine)

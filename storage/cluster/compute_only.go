@@ -15,7 +15,8 @@ import (
 const methodServers peer.Method = 14
 
 // A compute-only node is in no Raft group. It talks to the storage nodes, and to other compute-only nodes only when
-// there is work. It keeps only a copy of the roster, with which it finds the other nodes after a restart.
+// there is work. It keeps only a copy of the roster (the cluster's node list), with which it finds the other nodes
+// after a restart.
 
 func (n *Node) startRemote(seeds []string) {
 	r := remote.Open(remote.Config{
@@ -45,7 +46,7 @@ func (n *Node) Up(id string) bool {
 	return n.Node.Up(id)
 }
 
-// servers is the part of a roster that a compute-only node needs to read the rest.
+// servers lists the storage nodes, from which a compute-only node can fetch the rest of the roster.
 type servers struct {
 	Revision kv.Index   `json:"revision"`
 	Nodes    []NodeInfo `json:"members"`
@@ -85,7 +86,8 @@ func (n *Node) serveServers(_ context.Context, _ *peer.Conn, request []byte) ([]
 	return nil, nil
 }
 
-// followShare lets a restricted node follow only its share of the control shard.
+// followShare subscribes a restricted node (one without the master key) to its share, the control shard rows that
+// concern it, and waits for the first sync. On other nodes it does nothing.
 func (n *Node) followShare(ctx context.Context) error {
 	if !n.cfg.Self.Restricted {
 		return nil
@@ -115,8 +117,8 @@ func (n *Node) followRoster(ctx context.Context) error {
 	return nil
 }
 
-// copyRoster adopts and saves the current roster. A local store gets the common part too, because an older release
-// reads the nodes and the version there.
+// copyRoster adopts and saves the current roster. If the node has a local store, the roster is also written there,
+// without the restricted nodes, because an older release reads the nodes and the version there.
 func (n *Node) copyRoster(ctx context.Context) error {
 	if err := n.lookUp(ctx); err != nil {
 		return err
@@ -146,7 +148,7 @@ func (r *Roster) storingIDs() (ids []string) {
 	return ids
 }
 
-// pings returns how closely a node watches the others.
+// pings returns the ping policy that self uses for the other nodes, by node ID.
 func (r *Roster) pings(self NodeInfo) map[string]peer.Pings {
 	by := make(map[string]peer.Pings)
 	for _, m := range r.Nodes {

@@ -12,10 +12,11 @@ import (
 // ErrOutdated means that the row of a Delegation has changed. Nothing was committed.
 var ErrOutdated = errors.New("cluster: the row has changed since the calling node has read it")
 
-// Delegation is a change of the control shard that this node makes for a restricted node.
+// Delegation is a control shard update that this node performs on behalf of a restricted node (a compute-only node
+// without the master key).
 //
-// A call that its caller has given up may be served at any later time. So the commits of a Delegation require a row
-// to be as the caller has read it, and cannot undo what the caller has done since.
+// A call may still be served long after its caller has timed out. The commits of a Delegation are therefore conditional
+// on Row still having the Revision that the caller read, so they cannot undo the caller's later changes.
 type Delegation struct {
 	Row      []byte // may be nil
 	Revision kv.Index

@@ -20,7 +20,7 @@ type Identity struct {
 
 	// A node that has joined a cluster has these fields.
 	Endorsements [][]byte   `json:"endorsements,omitempty"` // see peer.Trust
-	Nodes        []NodeInfo `json:"members,omitempty"`      // the roster at the admission
+	Nodes        []NodeInfo `json:"members,omitempty"`      // the cluster's nodes when this node joined
 }
 
 // NewIdentity returns an identity with a new key.
@@ -53,7 +53,8 @@ func (r *Roster) Trust() peer.Trust {
 	return t
 }
 
-// trust is like r.Trust. A new node replays the rosters from before its admission, and ignores them here.
+// trust returns r.Trust(), unless r predates this node's admission, as happens while a new node replays the log. It
+// then uses the node list that it received when it joined.
 func (cfg *Config) trust(r *Roster) peer.Trust {
 	if len(cfg.Identity.Nodes) > 0 &&
 		!slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool { return m.ID == cfg.Self.ID }) {
@@ -64,7 +65,8 @@ func (cfg *Config) trust(r *Roster) peer.Trust {
 
 func (n *Node) updateTrust(r *Roster) { n.SetTrust(n.cfg.trust(r)) }
 
-// peerConfig reads the roster in this node's own state, so that no connection is accepted without it.
+// peerConfig returns the peer transport's configuration. The initial trust comes from the locally stored roster, so
+// that even the first connection is checked against it.
 func (cfg *Config) peerConfig(store *Store) (peer.Config, error) {
 	r, err := cfg.localRoster(store)
 	if err != nil {
@@ -82,7 +84,7 @@ func (cfg *Config) peerConfig(store *Store) (peer.Config, error) {
 }
 
 // update records a node's self-reported details. Only a standalone server may add itself. Only the single node of a
-// roster may change its key, as a server does that was restored from a backup.
+// roster may change its key, which happens after a restore from backup.
 func (r *Roster) update(self NodeInfo, alone bool) error {
 	if !alone && !slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool { return m.ID == self.ID }) {
 		return fmt.Errorf("%w: the cluster has never admitted this node; join with an empty directory", ErrRefused)

@@ -18,14 +18,14 @@ type IndexState string
 // The states, in the only order in which they follow each other.
 const (
 	IndexEmbedded IndexState = "embedded" // in the metadata store of the nodes
-	IndexMoving   IndexState = "moving"   // each embedded shard says whether it has moved
-	IndexExternal IndexState = "external" // in the database
+	IndexMoving   IndexState = "moving"   // migrating; each embedded shard records whether it has moved
+	IndexExternal IndexState = "external" // in an external database
 )
 
 // IndexLocation records which index a cluster uses.
 type IndexLocation struct {
 	State IndexState `json:"state"`
-	ID    string     `json:"id"` // which the database has too; empty until a move is first tried
+	ID    string     `json:"id"` // also stored in the external database; empty until the first migration attempt
 
 	Revision kv.Index `json:"-"` // revision of IndexRow
 }

@@ -96,11 +96,13 @@ func (n *Node) announce(ctx context.Context) {
 	}
 }
 
-// handleJoins admits new nodes, and takes the addresses of the others.
+// handleJoins registers the RPC handler for join requests and address updates.
 func (n *Node) handleJoins() {
 	n.HandleRestricted(peer.Join, peer.Rule{Name: "join", MaxRequest: 64 << 10, Rate: 2, Parallel: 1}, n.serveJoin)
 }
 
+// serveJoin handles peer.Join. For an existing member it records a completed start or a new address. For a new node it
+// checks the token and that the node is reachable, adds it to the roster, and returns its Admission.
 func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
 	var a joinRequest
 	if err := json.Unmarshal(request, &a); err != nil {
@@ -112,7 +114,8 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		max(len(m.ID), len(m.Name), len(m.Address), len(m.Zone)) > maxNameLen {
 		return nil, errBadName
 	}
-	if !m.ComputeOnly || !n.Roster().Large() { // otherwise one periodic Refresh adopts many nodes
+	// A large cluster leaves this to the periodic Refresh, which batches joins.
+	if !m.ComputeOnly || !n.Roster().Large() {
 		defer n.Refresh()
 	}
 	concerned := func(s *stored) {
@@ -166,6 +169,7 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	return json.Marshal(response)
 }
 
+// admit validates a join request and its token, and adds the node to r.
 func (n *Node) admit(r *Roster, a *joinRequest) error {
 	at := slices.IndexFunc(r.Invitations, func(i invitation) bool {
 		return i.Hash == hashOf(a.Secret) && time.Now().Before(i.Expires)

@@ -12,14 +12,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Nobody pings a restricted node. Such a node calls the leader of the control shard every few seconds. The leader
-// probes the nodes that have stopped calling, and the other storage nodes ask the leader. They probe by
-// themselves only while they cannot.
+// Restricted nodes (compute-only nodes without the master key) are not pinged. Instead, each calls the leader of the
+// control shard every few seconds. The leader probes the nodes that have stopped calling, and the other storage nodes
+// ask the leader. They probe by themselves only while the leader is unreachable.
 
 const (
 	// methodSilent asks the leader for the sorted ids of the restricted nodes that do not respond, separated by spaces.
 	methodSilent peer.Method = 18
-	// maxProbes is the number of probes in an election timeout. After the start of a leader, no node has called yet.
+	// maxProbes limits the probes per election timeout. Without it, a newly started leader would probe all nodes at
+	// once, since none has called yet.
 	maxProbes = 16
 	// maxUnheard is the number of election timeouts after which the leader counts a node as silent without a probe.
 	// A node may stay with another server for half as long after the leader has changed.
@@ -73,7 +74,8 @@ func (n *Node) isSilent(id string) bool {
 	return found
 }
 
-// probeSuspects returns the suspects by their ids. It probes those that were suspects before, and have waited longest.
+// probeSuspects returns the current suspects by node ID. It probes up to maxProbes of those that were already suspects
+// in the previous round, least recently probed first.
 func (n *Node) probeSuspects(before map[string]*suspect) map[string]*suspect {
 	r, now := n.Roster(), make(map[string]*suspect, len(before))
 	var due []*suspect

@@ -9,8 +9,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// A compute-only node knows the common part of the roster, itself, and the nodes that it has had calls with. It looks
-// all of them up again whenever the common part is written.
+// A compute-only node caches only part of the roster: the common part (all nodes except the restricted compute-only
+// ones), itself, and the nodes that it has communicated with. It fetches them all again whenever the common part
+// changes.
 
 const (
 	// methodLookup takes node IDs as JSON. The response is a roster excerpt.
@@ -81,7 +82,7 @@ func (n *Node) lookUp(ctx context.Context, ids ...string) error {
 	return nil
 }
 
-// resolve is called for a node that the roster does not list.
+// resolve fetches the entry of a node that is missing from the cached roster.
 func (n *Node) resolve(ctx context.Context, id string) {
 	if id == "" || len(id) > maxNameLen {
 		return
@@ -117,7 +118,7 @@ func (cfg *Config) localRoster(store *Store) (r *Roster, err error) {
 	return r, nil
 }
 
-// savedRoster returns nil if there is none.
+// savedRoster returns a copy of the roster saved outside the metadata store, or nil if there is none.
 func (cfg *Config) savedRoster() *Roster {
 	if cfg.Disk == nil || cfg.Disk.SavedRoster() == nil {
 		return nil

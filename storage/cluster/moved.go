@@ -9,10 +9,10 @@ import (
 
 // A node with a new address tells the others, and they change the roster. That needs a majority that can reach each
 // other. After several nodes have moved at once there may be none, so the operator lists the new addresses
-// (Config.Peers). The list need not say who is where: a node proves its id in the handshake. What a node has found
-// stands in for the roster's address until the roster changes, which each node sees to when it has started.
+// (Config.Peers). The list need not say who is where: a node proves its id in the handshake. A discovered address
+// overrides the roster's until the roster is updated, which each moved node does once it has started.
 
-// move indicates that a node was found at another address than the roster has.
+// move records that a node was found at an address that differs from its roster entry.
 type move struct{ from, to string }
 
 // addressOf returns the address at which a node is called. The caller holds n.refreshing.
@@ -24,7 +24,7 @@ func (n *Node) addressOf(m NodeInfo) string {
 	return m.Address
 }
 
-// findMoved looks for the nodes that do not respond at the addresses of Config.Peers, until the node is closed.
+// findMoved periodically tries the addresses in Config.Peers to find unresponsive storage nodes, until n is closed.
 func (n *Node) findMoved() {
 	for peer.Sleep(n.life, n.cfg.Election) {
 		lost := slices.DeleteFunc(n.Roster().Storing(), func(m NodeInfo) bool { return n.Node.Up(m.ID) })

@@ -27,7 +27,8 @@ type Config struct {
 	Self     NodeInfo
 	Region   string
 	Identity Identity
-	Secret   []byte            // secret of the cluster; nil on a restricted node
+	// The cluster secret; nil on a restricted node (a compute-only node without the master key).
+	Secret   []byte
 	Files    map[string][]byte // further secrets that new nodes get, unless they are restricted
 	Listener net.Listener
 	Network  platform.Network
@@ -37,7 +38,8 @@ type Config struct {
 
 	// ProtectedRows are the prefixes of the rows that restricted nodes may not write, besides those of this package.
 	ProtectedRows []string
-	// Shares divides the control shard among the restricted nodes. HeartbeatRows is remote.ServerConfig.Heartbeats.
+	// Shares determines each restricted node's share: the control shard rows that it receives. HeartbeatRows is
+	// remote.ServerConfig.Heartbeats.
 	Shares        share.Rules
 	HeartbeatRows string
 	NewGuard      NewGuard // may be nil
@@ -50,7 +52,7 @@ type Config struct {
 	// and the metadata store must then be closed and opened again, and Resume fetches the metadata store from the other
 	// nodes.
 	Damaged func()
-	// OpenLog opens the metadata store for the logs. If empty is set, it removes an existing one first.
+	// OpenLog opens the store that holds the Raft logs. If empty is set, it removes an existing one first.
 	OpenLog func(empty bool) (*local.Store, error)
 	// Founded records durably that this server is a cluster node from now on.
 	Founded func() error
@@ -67,11 +69,11 @@ type Node struct {
 	refreshing   sync.Mutex
 	revision     kv.Index              // revision of roster
 	moved        map[string]move       // keyed by id
-	hosts        map[string]hostRecord // as of hostsChanged
+	hosts        map[string]hostRecord // cached roster rows of restricted nodes, as of hostsChanged
 	hostsChanged kv.Index              // revision of hostsChangedRow
 
-	lookingUp chan struct{} // holds a value during lookUp
-	laggard   string        // id of the node that has last kept the version from rising
+	lookingUp chan struct{} // semaphore that serializes lookUp
+	laggard   string        // ID of the node that last blocked a cluster version upgrade
 
 	life   context.Context
 	cancel context.CancelFunc
@@ -142,7 +144,7 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 		// A timeout also ends the handshakes, so on a slow network or machine no later attempt would get further.
 		err := n.check(ctx, shards, max(checkTimeout, n.cfg.Election*3/2))
 		release()
-		switch { // the other storage nodes may be among those that wait
+		switch { // handshakes were released above, since other storage nodes may be waiting for theirs
 		case err == nil && n.cfg.Self.ComputeOnly:
 			if err := n.followShare(ctx); err != nil {
 				return err
@@ -239,6 +241,7 @@ func (n *Node) engineConfig() replicated.Config {
 	return c
 }
 
+// start opens the replicated engine, registers a storage node's RPC handlers, and starts its background tasks.
 func (n *Node) start() error {
 	engine, err := replicated.Open(n.engineConfig())
 	if err != nil {
@@ -250,7 +253,7 @@ func (n *Node) start() error {
 	n.Handle(methodSilent, n.serveSilent)
 	n.tasks.Go(n.followLiveness)
 	router := share.NewRouter(n.store.Store, n.cfg.Shares)
-	router.Busy = n.Crowded // the hosts need their leases before their shares
+	router.Busy = n.Crowded // in a connection storm, lease renewals take priority over sending shares
 	n.tasks.Go(func() { router.Run(n.life, n.cfg.Logger) })
 	var guard remote.Guard
 	if n.cfg.NewGuard != nil {
@@ -284,8 +287,8 @@ func (n *Node) start() error {
 // such nodes.
 func (n *Node) Roster() *Roster { return n.roster.Load() }
 
-// Refresh adopts the roster in this node's own state, which needs no majority. Refresh also runs several times a
-// second.
+// Refresh reloads the roster (the cluster's node list) from the local replica, which needs no quorum. Refresh also runs
+// several times a second.
 func (n *Node) Refresh() {
 	if n.cfg.Self.ComputeOnly { // see followRoster
 		return
@@ -315,6 +318,7 @@ func (n *Node) Refresh() {
 	n.revision, n.hostsChanged, n.hosts = s.revisions[rosterRow], s.revisions[hostsChangedRow], s.hosts
 }
 
+// adopt makes r the current roster, and passes its membership on to the peer transport and the store engine.
 func (n *Node) adopt(r *Roster) {
 	r.freeze()
 	n.store.observeVersion(r.Version)

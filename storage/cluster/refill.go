@@ -31,7 +31,8 @@ func (n *Node) canRefill() bool {
 	return n.cfg.Disk != nil && n.cfg.Disk.SavedRoster().CanRefill(n.ID())
 }
 
-// saveRoster logs errors instead of returning them, because a node must work on a full disk.
+// saveRoster keeps a copy of the roster outside the metadata store. It logs errors instead of returning them, because a
+// node must work on a full disk.
 func (n *Node) saveRoster(r *Roster) {
 	if n.cfg.Disk == nil {
 		return
@@ -45,7 +46,7 @@ func (n *Node) saveRoster(r *Roster) {
 	}
 }
 
-// refill fills the stores that have replaced damaged ones.
+// refill fetches the metadata store from the other nodes if a damaged one was set aside.
 func (n *Node) refill(ctx context.Context) error {
 	if n.cfg.Disk == nil {
 		return nil

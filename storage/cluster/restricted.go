@@ -20,7 +20,7 @@ import (
 // A compute-only node is restricted from its admission. A node that an older release has admitted becomes restricted at
 // its next start. The restriction is never lifted.
 
-// RowPrefix begins the rows of the roster and of the master key.
+// RowPrefix is the key prefix of the roster and master key rows.
 const RowPrefix = "cluster."
 
 // NewGuard returns the guard with which a storage node limits the reads and writes of restricted nodes.
@@ -53,7 +53,7 @@ func (n *Node) CallStoring(ctx context.Context, m peer.Method, request []byte) (
 const bulkTimeout = 10 * time.Minute
 
 // CallStoringBulk is like CallStoring, for a call that is large or slow. The call has a connection to itself, so that
-// it does not delay the renewal of a lease. An attempt that has begun may outlast the time of CallStoring.
+// it does not delay the renewal of a lease. An attempt that has begun may outlast CallStoring's timeout.
 func (n *Node) CallStoringBulk(ctx context.Context, m peer.Method, request []byte) ([]byte, error) {
 	trying, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()

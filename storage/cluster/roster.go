@@ -19,10 +19,11 @@ const (
 	MaxStoringNodesExternal = 128
 	// MaxComputeOnly is the maximum number of nodes without a replica.
 	MaxComputeOnly = 10_000
-	// FewComputeOnly is the number of such nodes up to which a command may call every node.
+	// FewComputeOnly is the largest number of compute-only nodes at which a command may still call every node.
 	FewComputeOnly = 200
 
-	// maxNamesakes is the number of nodes with one name that are numbered. Further nodes get their ids appended.
+	// maxNamesakes is the highest numeric suffix used to make a duplicate node name unique. Beyond it, the node ID is
+	// appended instead.
 	maxNamesakes = 9
 )
 
@@ -36,7 +37,7 @@ type State string
 const (
 	Joining  State = "joining" // admitted, but it has not finished its first start
 	Active   State = "active"
-	Draining State = "draining" // serves requests, but is giving up its votes and blobs
+	Draining State = "draining" // serves requests while its Raft voter roles and blobs move to other nodes
 	Removed  State = "removed"
 )
 
@@ -68,10 +69,10 @@ type Roster struct {
 
 	index IndexLocation
 
-	partial bool // nodes with rows of their own may be missing
+	partial bool // restricted nodes, which are stored in separate rows, may be missing
 	unread  int  // how many current nodes are missing, if that is known
 
-	// A roster that a Node has adopted does not change, and has these fields.
+	// Lookup caches, set by freeze. The roster must not change afterwards.
 	byID    map[string]int // positions of the current nodes
 	storing []NodeInfo
 }
@@ -137,7 +138,7 @@ func (r *Roster) ComputeOnly() []NodeInfo {
 	return slices.DeleteFunc(r.Current(), func(m NodeInfo) bool { return !m.ComputeOnly })
 }
 
-// Find returns the current node with an id, a name or an address; nil if there is none.
+// Find returns the current node whose ID, name or address equals what, or nil if there is none.
 func (r *Roster) Find(what string) *NodeInfo {
 	if i, ok := r.byID[what]; ok {
 		return &r.Nodes[i]
@@ -150,7 +151,7 @@ func (r *Roster) Find(what string) *NodeInfo {
 	return nil
 }
 
-// Voters returns the ids of the nodes that are to vote for a shard.
+// Voters returns the IDs of the nodes that should be Raft voters for a shard.
 func (r *Roster) Voters(s kv.Shard) []string { return replicated.Voters(r.roles(), s) }
 
 func (r *Roster) roles() (all []replicated.NodeInfo) {
@@ -173,7 +174,7 @@ func (r *Roster) roles() (all []replicated.NodeInfo) {
 
 // put adds a node under a name that is free, or updates a node's self-reported details.
 func (r *Roster) put(m NodeInfo) error {
-	// Nodes that have swapped their addresses report them sequentially.
+	// Only a new node needs an unused address: existing nodes that swap addresses report the change one at a time.
 	if other := r.Find(m.Address); other != nil && r.Find(m.ID) == nil {
 		return fmt.Errorf("%w: node %s has the address %s; if that node is lost, first run "+
 			`"aureole cluster remove --force %[2]s" on another node`, ErrRefused, other.Name, m.Address)

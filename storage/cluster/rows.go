@@ -15,7 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The common part of the roster is in three rows, which are written only together, and which all nodes follow.
+// The common part of the roster, which all nodes watch, is stored in three rows that are only written together. It
+// omits restricted nodes (compute-only nodes without the master key).
 const (
 	rosterRow = "cluster.roster"
 	// computeRow holds the compute-only nodes that are not restricted yet.
@@ -23,8 +24,8 @@ const (
 	versionRow = "cluster.version"
 )
 
-// Each restricted node and each new invitation has a row of its own, which no compute-only node follows. A change that
-// such a node must learn of, a removal or a new address, also rewrites the common part.
+// Each restricted node and each new invitation (join token record) has a row of its own, which no compute-only node
+// watches. A change that such a node must learn of, a removal or a new address, also rewrites the common part.
 const (
 	hostRows    = "cluster.host."
 	hostPrefix  = hostRows + "i/" // <id>: hostRecord
@@ -90,7 +91,7 @@ func readStored(ctx context.Context, store kv.Store, more func(*stored)) (*store
 	return s, nil
 }
 
-// get returns nil for an absent row.
+// get returns a row's value, or nil if it is absent, and records its revision.
 func (s *stored) get(row string) []byte {
 	value, err := s.view.Get([]byte(row))
 	if !errors.Is(err, kv.ErrNotFound) {
@@ -115,7 +116,7 @@ func (s *stored) scan(prefix string, each func(kv.Iterator)) {
 	s.err = errors.Join(s.err, it.Close())
 }
 
-// readHosts reads all rows of nodes. It decodes only those that differ from known.
+// readHosts reads the rows of all restricted nodes. It reuses the records in known whose revision is unchanged.
 func (s *stored) readHosts(known map[string]hostRecord) {
 	s.whole, s.hosts = true, make(map[string]hostRecord, s.hostCount)
 	s.scan(hostPrefix, func(it kv.Iterator) {
@@ -158,7 +159,8 @@ func (s *stored) readNamed(what string) (found bool) {
 	return s.aliases[what] != "" || s.hosts[what].ID != "" || s.common.Find(what) != nil
 }
 
-// readAround reads all that Roster.put and Roster.update look at for a node.
+// readAround reads the rows that Roster.put and Roster.update need for m: those matching its ID, address or candidate
+// names.
 func (s *stored) readAround(m NodeInfo) {
 	s.readNamed(m.Address)
 	s.readNamed(m.ID)
@@ -173,7 +175,7 @@ func (s *stored) readAround(m NodeInfo) {
 	}
 }
 
-// roster returns a new roster with all that was read.
+// roster assembles a new Roster from the rows read so far.
 func (s *stored) roster() *Roster {
 	r := s.common
 	r.partial, r.unread = !s.whole, int(s.hostCount)
@@ -269,7 +271,7 @@ func (s *stored) write(r *Roster, b *kv.Batch) {
 	}
 }
 
-// writeHosts reports whether compute-only nodes must learn of the change.
+// writeHosts adds the changed rows of restricted nodes to b. It reports whether compute-only nodes must be notified.
 func (s *stored) writeHosts(r *Roster, b *kv.Batch) (announce bool) {
 	ops, added, now, aliases := len(b.Ops), int64(0), time.Now().UnixNano(), map[string]string{}
 	for i, m := range r.Nodes {
@@ -321,8 +323,8 @@ func ReadCommonRoster(ctx context.Context, store kv.Store) (*Roster, error) {
 	return r, err
 }
 
-// ChangeRoster commits a change of the roster. change may be called several times. Meanwhile restricted nodes that it
-// leaves unchanged may join or change, unless it raises the version.
+// ChangeRoster commits a change of the roster. change may be called several times. Concurrent joins and updates of
+// restricted nodes that change does not touch cause no conflict, unless it raises the cluster version.
 func ChangeRoster(ctx context.Context, store kv.Store, change func(*Roster) error) error {
 	return changePart(ctx, store, (*stored).readAll, change)
 }

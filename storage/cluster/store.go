@@ -48,17 +48,17 @@ type Store struct {
 	engine    atomic.Pointer[replicated.Store]
 	remote    atomic.Pointer[remote.Store] // instead of engine on a compute-only node
 	journal   atomic.Pointer[func(*kv.Batch) *kv.Batch]
-	joint     atomic.Pointer[remote.Committer] // for Delegations
+	joint     atomic.Pointer[remote.Committer] // batches the commits of Delegations
 
 	program kv.Version   // kv.ProgramVersion, except in tests
 	version atomic.Int64 // version of the cluster, as far as this node knows
 
-	self    atomic.Pointer[NodeInfo] // set before the server stops being alone
+	self    atomic.Pointer[NodeInfo] // set before the server leaves standalone mode
 	lastJob atomic.Pointer[jobCall]  // the last call of Assigned
 
 	mu                sync.Mutex
 	caches            atomic.Pointer[[]*kv.Subscription]
-	overdue           atomic.Uint64   // the last commit for which a single server has waited in vain
+	overdue           atomic.Uint64   // last commit index for which a standalone CatchUp timed out
 	coordinating      context.Context // done while this server is not the coordinator
 	stopCoordinating  context.CancelFunc
 	becameCoordinator chan struct{} // closed and replaced when it becomes the coordinator
@@ -66,8 +66,8 @@ type Store struct {
 
 var _ kv.Shared = (*Store)(nil)
 
-// NewStore returns the metadata store of a standalone server until a [Node] says otherwise. state may be nil on a
-// compute-only node, which then must not call the methods of the embedded store.
+// NewStore returns the metadata store in standalone mode; a [Node] may later switch it to cluster mode. state may be
+// nil on a compute-only node, which then must not call the methods of the embedded store.
 func NewStore(state *local.Store) *Store {
 	s := &Store{Store: state, program: kv.ProgramVersion, becameCoordinator: make(chan struct{})}
 	s.caches.Store(new([]*kv.Subscription))
@@ -75,7 +75,7 @@ func NewStore(state *local.Store) *Store {
 	return s
 }
 
-// Engine returns the replicated engine; nil while the server is alone, and on a compute-only node.
+// Engine returns the replicated engine; nil while the server is standalone, and on a compute-only node.
 func (s *Store) Engine() *replicated.Store { return s.engine.Load() }
 
 // current returns the engine that is in use.
@@ -161,7 +161,7 @@ func (s *Store) Shards() int {
 // Usage implements kv.Store.
 func (s *Store) Usage() kv.Usage { return s.current().Usage() }
 
-// latest returns an index that includes every commit of a shard before the call. The server must not be alone.
+// latest returns an index that includes every commit of a shard before the call. The server must not be standalone.
 func (s *Store) latest(ctx context.Context, shard kv.Shard) (kv.Index, error) {
 	if r := s.remote.Load(); r != nil {
 		return r.Index(ctx, shard)

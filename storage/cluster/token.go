@@ -17,7 +17,7 @@ import (
 
 const (
 	tokenPrefix = "aureole1-"
-	// tokenAttempts is the number of secrets that Invite tries for a free row.
+	// tokenAttempts is how many random secrets Invite tries to find one whose hash maps to an unused row.
 	tokenAttempts = 8
 	tokenIDLen    = 12
 	// maxTokenNodes is the number of nodes that a token names.
@@ -36,9 +36,10 @@ type Token struct {
 type invitation struct {
 	Hash    string    `json:"hash"`
 	Expires time.Time `json:"expires"`
-	UsedBy  string    `json:"usedBy,omitempty"` // that node may ask again, because it may have missed the response
+	// ID of the admitted node, which may reuse the token if it missed the response.
+	UsedBy string `json:"usedBy,omitempty"`
 
-	Created time.Time `json:"created,omitzero"` // only with ownRow
+	Created time.Time `json:"created,omitzero"` // set only if the invitation is stored in its own row
 	ownRow  bool
 }
 

@@ -14,8 +14,8 @@ import (
 // The version of the cluster is the lowest version that any of its nodes runs.
 //
 // Only that one number is stored, in a row of its own, because an older node drops unknown fields when it rewrites the
-// roster. The versions of the single nodes are not stored: a node may go back to its older release while the cluster
-// still has the older version, and that program would not correct the record. Instead the coordinator asks all nodes,
+// roster. The versions of individual nodes are not stored: a node may go back to its older release while the cluster
+// still has the older version, and that binary would not correct the record. Instead the coordinator asks all nodes,
 // and raises the version only if every node responds with a higher one. A node that is unreachable therefore holds the
 // version back until it returns or is removed.
 //
@@ -25,7 +25,7 @@ import (
 // methodVersion asks a node for its binary's version.
 const methodVersion peer.Method = 15
 
-// versionInterval is how often the coordinator asks the nodes while the cluster has a lower version than it has itself.
+// versionInterval is how often the coordinator polls the nodes while the cluster version is below its own binary's.
 const versionInterval = 2 * time.Second
 
 // ErrNewerVersion means that the data directory or the cluster has a version that this binary does not know.
@@ -91,7 +91,7 @@ func (n *Node) serveVersion(context.Context, *peer.Conn, []byte) ([]byte, error)
 	return peer.Message{}.Uint(uint64(n.store.program)), nil
 }
 
-// followVersions is the coordinator's part. It returns when the cluster has the version of this binary.
+// followVersions runs on the coordinator and keeps trying to raise the cluster version, until it equals this binary's.
 func (n *Node) followVersions(ctx context.Context) {
 	for n.store.Version() < n.store.program && peer.Sleep(ctx, versionInterval) {
 		if err := n.raiseVersion(ctx); err != nil {
@@ -102,7 +102,8 @@ func (n *Node) followVersions(ctx context.Context) {
 
 // raiseVersion sets the cluster version to the lowest version of its nodes. The error names a node that prevents that.
 func (n *Node) raiseVersion(ctx context.Context) error {
-	if m := n.Roster().Find(n.laggard); m != nil { // spares the calls to all other nodes
+	// Ask the node that blocked the last attempt first, to avoid polling all nodes.
+	if m := n.Roster().Find(n.laggard); m != nil {
 		if v, err := n.askVersion(ctx, m.ID); err != nil || v <= n.store.Version() {
 			return errors.Join(fmt.Errorf("node %s reports no higher version", m.Name), err)
 		}

@@ -32,7 +32,7 @@ const (
 	maxJobSilence   = time.Minute     // jobs that have not asked for their shards for so long count as stopped
 )
 
-// jobCall is a call of Assigned.
+// jobCall records when a background job last called Assigned, and with which store.
 type jobCall struct {
 	at    time.Time
 	store kv.Store
@@ -85,17 +85,20 @@ func (s *Store) workers(ctx context.Context) ([]string, kv.Index, error) {
 	return strings.Fields(string(v.Data)), v.Revision, err
 }
 
+// serveWorks handles methodWorks. It succeeds if background jobs are running, the clock is not outvoted, and the object
+// index and metadata store are readable.
 func (n *Node) serveWorks(ctx context.Context, _ *peer.Conn, _ []byte) ([]byte, error) {
 	job := n.store.lastJob.Load()
 	if job == nil || time.Since(job.at) > maxJobSilence {
 		return nil, errors.New("the background jobs are not running")
 	}
-	if doubt := n.store.Time().Doubt; errors.Is(doubt, clock.ErrOutvoted) { // no rule would run in its shards
+	// Nothing would expire in this node's shards.
+	if doubt := n.store.Time().Doubt; errors.Is(doubt, clock.ErrOutvoted) {
 		return nil, doubt
 	}
 	ctx, cancel := context.WithTimeout(ctx, workersInterval)
 	defer cancel()
-	// A query for no rows, which fails if this node has no way to the database.
+	// Run an empty query to check that the index database is reachable.
 	_, err := kv.Occupied(ctx, job.store, []kv.Shard{1}, kv.ScanOptions{Upper: []byte{0}})
 	if err != nil {
 		return nil, err
@@ -106,7 +109,7 @@ func (n *Node) serveWorks(ctx context.Context, _ *peer.Conn, _ []byte) ([]byte, 
 	return nil, n.store.CatchUp(ctx)
 }
 
-// followWorkers is the coordinator's part. It keeps the row of the workers current until ctx is done.
+// followWorkers runs on the coordinator and keeps workersRow up to date until ctx is done.
 func (n *Node) followWorkers(ctx context.Context) {
 	missed := make(map[string]int)
 	for peer.Sleep(ctx, workersInterval) {

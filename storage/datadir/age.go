@@ -13,8 +13,8 @@ import (
 // would lose data: blobs that it has no records for would be garbage collected as orphans.
 var ErrOtherStore = errors.New("this is not the metadata store that was served last")
 
-// Age distinguishes copies of a store. The number of starts of a server is recorded both in a row of the metadata store
-// and in the manifest of the data directory.
+// Age is used to detect a stale or foreign copy of the metadata store. The number of starts of a server is recorded
+// both in a row of the metadata store and in the manifest of the data directory.
 type Age struct {
 	Region string `json:"region"`
 	Starts int64  `json:"starts"`

@@ -14,9 +14,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
-// A command may name only a directory whose disk has failed. So a server with several directories has an abstract
-// socket for each, which needs no disk and tells a directory that works. Anybody can listen on such a socket, so both
-// ends talk only to their own user and to root.
+// A CLI command may be given only a data directory whose disk has failed, and must still find the server. So a server
+// with several directories listens on an abstract Unix socket for each. The socket needs no disk, and replies with the
+// path of a working directory. Anybody can listen on such a socket, so both ends accept only their own user and root.
 
 // preferFirst is how long a command waits for one directory of a running server before it tries the next.
 const preferFirst = 250 * time.Millisecond
@@ -31,7 +31,7 @@ func trusted(c *net.UnixConn) bool {
 		c.SetDeadline(time.Now().Add(2*mirrorfs.Deadline)) == nil
 }
 
-// announce listens for the directories that have no abstract socket yet. The caller must hold d.mu.
+// announce opens the abstract socket of each directory that lacks one. The caller must hold d.mu.
 func (d *Dir) announce() {
 	for _, k := range d.disks {
 		if d.admin == nil || len(d.disks) == 1 {

@@ -86,7 +86,7 @@ func (s *Store) setAside(path string, cause error) (err error) {
 		return fmt.Errorf("set the damaged store aside: %w", err)
 	}
 	if aside := path + damagedSuffix; exists(aside) {
-		err = discard(path) // the incomplete store is damaged too, and the earlier one has more
+		err = discard(path) // the replacement is damaged too; keep the store set aside earlier, which has more data
 	} else {
 		err = Rename(path, aside)
 	}
@@ -124,7 +124,7 @@ func (s *Store) Refill(fill func(replicated.Damage) error) (err error) {
 	if err != nil {
 		return err
 	}
-	// The removal must be durable before the log is used: a repeated fill would set the votes of the node back.
+	// The removal must be durable before the log is used: a repeated fill would roll back the node's Raft votes.
 	return errors.Join(discard(state), discard(log))
 }
 

@@ -27,8 +27,8 @@
 // With a key command, all files with keys are encrypted; see [RunKeyCommand].
 //
 // Every directory has the manifest, the keys and the socket, and up to three have the metadata store. Directories are
-// known by their content. One that fails or hangs is omitted until it works again, and no call waits for it while
-// others work.
+// identified by their content, not their path. One that fails or hangs is omitted until it works again, and no call
+// waits for it while others work.
 //
 // Only one process at a time can use a directory. The lock belongs to the kernel, so a killed process leaves none
 // behind. A directory with a newer schema is refused and not changed. A directory with an older one is migrated in
@@ -93,10 +93,10 @@ type Manifest struct {
 	Hypervisor  string `json:"hypervisor,omitempty"`
 	InstanceDir string `json:"instanceDir,omitempty"`
 
-	// GuestsOutside indicates that real guests have run here by a version that keeps them out of private networks.
+	// GuestsOutside records that real VMs have run here under a release that blocks their access to private networks.
 	GuestsOutside bool `json:"guestsOutside,omitempty"`
 
-	// InstanceDevice holds the directory of instances, unless it is 0; see Devices.PrepareInstances.
+	// InstanceDevice is the device that holds the instance directory, or 0 for none; see Devices.PrepareInstances.
 	InstanceDevice blobref.DeviceID `json:"instanceDevice,omitempty"`
 
 	// Served records how the server was last started; see Remember.
@@ -119,10 +119,10 @@ type Manifest struct {
 	Revision int64 `json:"revision,omitempty"`
 }
 
-// Dir is the data directories of a server, which this process has locked.
+// Dir represents all of a server's data directories, locked by this process.
 type Dir struct {
 	path      string // where it was opened
-	storePath string // the directory which had the newest copy of the metadata store then
+	storePath string // the directory with the newest metadata store copy when Dir was opened
 	lock      *os.File
 	manifest  Manifest
 	fresh     bool
@@ -132,7 +132,7 @@ type Dir struct {
 	secrets atomic.Pointer[Secrets] // nil until they are first needed
 
 	checking sync.Mutex // serializes CheckDisks
-	saving   sync.Mutex // serializes changes of the small files
+	saving   sync.Mutex // serializes writes to the files copied to every directory, such as the manifest and keys
 
 	mu    sync.Mutex // never held during a call to a disk
 	disks []*disk

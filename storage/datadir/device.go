@@ -106,7 +106,7 @@ func UnclaimDevice(path string) error {
 func (d *Dir) Started() bool { return d.manifest.Started }
 
 // SetStarted records a successful start. starts is the number of starts in the metadata store; 0 means unknown. The
-// start has proved that the small files are undamaged, so SetStarted also creates missing copies of them.
+// start has proved that the manifest and key files are undamaged, so SetStarted also creates missing copies of them.
 func (d *Dir) SetStarted(starts int64) error {
 	key := filepath.Join(d.Path(), "node.key")
 	data, err := os.ReadFile(key)

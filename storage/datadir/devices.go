@@ -26,7 +26,8 @@ import (
 // keeps fewer replicas.
 const DefaultReplicas = 3
 
-// ClusterOverload is so high that the ring keeps replicas on different nodes whatever the weights are.
+// ClusterOverload is the ring's overload factor in a cluster: how far a device may exceed its weighted share. It is so
+// high that replicas stay on different nodes regardless of weights.
 const ClusterOverload = 1e6
 
 // Reasons why a directory cannot become a device.
@@ -44,7 +45,7 @@ type DevicesConfig struct {
 	Zone       string        // failure domain of new devices
 	Joined     bool          // the server has joined a cluster that another server founded
 	OpenFiles  int           // per device
-	MaxUploads int           // at a time; the fragments that are being written have the same limit
+	MaxUploads int           // limit on concurrent uploads, and also on concurrent fragment writes
 	Timeout    time.Duration // timeout of a call to a disk
 	Logger     *slog.Logger
 
@@ -59,10 +60,11 @@ type Devices struct {
 	dir        *Dir
 	cfg        DevicesConfig
 	openErrors sync.Map   // by device id, why the device could not be opened
-	awaited    sync.Map   // the ids of the devices that are opened when their disks work
+	awaited    sync.Map   // IDs of devices to open once their disks work again
 	changing   lock.Mutex // serializes Add and Replace
 
-	// labeled holds the paths at which the start has found devices, until the ring has these paths.
+	// labeled maps each device to the directories where its label (aureole-device.json) was found at startup. It is
+	// cleared once the ring has those paths.
 	labeled map[blobref.DeviceID][]string
 }
 
@@ -353,7 +355,8 @@ func (ds *Devices) matchDirs(ctx context.Context) error {
 	return nil
 }
 
-// freeBytes implements repair.ManagerConfig.FreeBytes. The weight of a node that is only planned is its size.
+// freeBytes implements repair.ManagerConfig.FreeBytes. If the device's file system cannot be examined, as for a planned
+// node, its weight is taken as its size in GiB.
 func (ds *Devices) freeBytes(d ring.Device) int64 {
 	var st syscall.Statfs_t
 	if d.Node != ds.dir.ID() || syscall.Statfs(d.Hint, &st) != nil {
@@ -401,7 +404,7 @@ func (ds *Devices) checkQuorum() error {
 		})
 		ways := "add an empty directory on another disk with an additional --data"
 		if up > 0 {
-			// the most replicas of which the open devices are a majority
+			// the highest replica count for which the open devices are a majority
 			ways += fmt.Sprintf(", or keep fewer replicas with --replicas %d", 2*up-1)
 		}
 		return fmt.Errorf("%w; to start without the missing devices, %s", err, ways)

@@ -19,13 +19,13 @@ import (
 
 // disk is one directory of a server.
 type disk struct {
-	contents              // at the start; only the path for a directory that was added later
-	full     bool         // when it was claimed
+	contents              // as found at startup; only the path is set for a directory added later
+	full     bool         // the disk was full or nearly so when claim ran
 	calls    atomic.Int32 // number of calls that are running
 
 	// Dir.mu guards these fields.
 	fault   error // why the directory is not used
-	current bool  // its copies of the small replicated files are up to date
+	current bool  // its copies of the small files (manifest, keys and so on) are up to date
 
 	mu     sync.Mutex
 	held   []io.Closer // the lock and the socket
@@ -73,11 +73,11 @@ func (k *disk) close() {
 
 func closeDisks(disks []*disk) { onEach(disks, 0, func(k *disk) error { k.close(); return nil }) }
 
-// startBytes is the free space below which a start prefers other disks: opening the metadata store writes its log to
-// tables.
+// startBytes is the free space below which startup prefers other disks: opening the metadata store flushes its WAL to
+// sstables.
 const startBytes = 64 << 20
 
-// claim locks the directory, and checks that its disk takes a write or is merely full.
+// claim locks the directory, and checks that its disk accepts a write or is merely full.
 func (k *disk) claim() error {
 	k.release()
 	lock, err := lockFile(filepath.Join(k.path, "LOCK"))
@@ -94,7 +94,8 @@ func (k *disk) claim() error {
 	return nil
 }
 
-// check returns an error unless the directory belongs to a server. A mount point without its disk does not.
+// check returns an error unless the directory belongs to the server with the given ID. A mount point without its disk
+// does not.
 func (k *disk) check(server string) error {
 	label, err := readDevice(k.path, false)
 	if err != nil {
@@ -165,7 +166,7 @@ func (d *Dir) Call(path string, f func() error) error {
 	return err
 }
 
-// withFaults adds to an error why directories are not used.
+// withFaults appends the fault of each unused directory to err.
 func (d *Dir) withFaults(err error) error {
 	for _, path := range pathsOf(d.all()) {
 		if fault := d.faultAt(path); fault != nil {
@@ -190,8 +191,8 @@ func (d *Dir) setFault(k *disk, err error) {
 	}
 }
 
-// save changes small files in all directories, and succeeds if one has taken the change. The others get the change from
-// CheckDisks.
+// save calls write for every up-to-date directory to change its small files, and succeeds if at least one call does.
+// CheckDisks brings the others up to date later.
 func (d *Dir) save(write func(path string) error) error {
 	d.saving.Lock()
 	defer d.saving.Unlock()
@@ -289,8 +290,8 @@ func (d *Dir) CheckDisks() {
 
 var errNotChecked = errors.New("the directory has not been checked yet")
 
-// setDisks sets the server's directories. They must have their labels. A directory that is removed loses its small
-// files, unless the server was opened there.
+// setDisks sets the server's directories. Each must already contain the label file that identifies it. A directory that
+// is removed loses its small files, unless the server was opened there.
 func (d *Dir) setDisks(paths []string) error {
 	have := pathsOf(d.all())
 	for _, path := range paths {

@@ -12,8 +12,9 @@ import (
 var ErrHasInstances = errors.New("the data directory has instances")
 
 // UseHypervisor records which hypervisor runs the instances, and which directory has their files; an empty directory
-// means Instances. While there are instances, it refuses other settings than the recorded ones. The hypervisor "off" is
-// allowed if the operator has asked for it, is not recorded, and is reported as abandoning the instances.
+// means d.Instances(). While there are instances, it refuses settings that differ from the recorded ones. The
+// hypervisor "off" is allowed if the operator has asked for it, is not recorded, and is reported as abandoning the
+// instances.
 func (d *Dir) UseHypervisor(name, dir string, askedFor bool) (abandons bool, err error) {
 	m := &d.manifest
 	at := cmp.Or(m.InstanceDir, d.Instances())

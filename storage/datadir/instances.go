@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// ErrInstanceDisk means that the disk with the files of the instances is missing, fails or hangs.
+// ErrInstanceDisk means that the disk that holds the EC2 instances' files is missing, fails or hangs.
 var ErrInstanceDisk = errors.New("this host is waiting for the disk that has its volumes")
 
 func instancesIn(path string) string { return filepath.Join(path, "machines") }
@@ -23,7 +23,7 @@ func instancesIn(path string) string { return filepath.Join(path, "machines") }
 // written there before Devices.PrepareInstances has succeeded.
 func (d *Dir) Instances() string { return instancesIn(*cmp.Or(d.instanceDisk.Load(), &d.path)) }
 
-// PrepareInstances finds or creates the directory of instances: dir, or Dir.Instances if dir is "". It returns
+// PrepareInstances finds or creates the directory for instance files: dir, or Dir.Instances if dir is "". It returns
 // ErrInstanceDisk until the disk of that directory works, or the operator has replaced or removed its device. An agent
 // on any other directory would report all volumes as lost.
 func (ds *Devices) PrepareInstances(dir string) (err error) {
@@ -53,7 +53,8 @@ func (d *Dir) instanceDevice() blobref.DeviceID {
 	return d.manifest.InstanceDevice
 }
 
-// findInstances returns the device for the default directory of instances. The ID is 0 on a host without devices.
+// findInstances returns the device that holds, or should hold, the default instance directory. The ID is 0 on a host
+// without devices.
 func (ds *Devices) findInstances() (ring.Device, error) {
 	own, recorded := ds.own(), ds.dir.instanceDevice()
 	if len(own) == 0 {
@@ -79,7 +80,7 @@ func (ds *Devices) findInstances() (ring.Device, error) {
 	return own[0], missing
 }
 
-// statInstances returns nil if a device has a directory of instances, and fs.ErrNotExist if it is known to have none.
+// statInstances returns nil if a device has an instance directory, and fs.ErrNotExist if it is known to have none.
 func (ds *Devices) statInstances(d ring.Device) error {
 	if err := ds.dir.Call(d.Hint, func() error {
 		label, err := readDevice(d.Hint, false)
@@ -95,7 +96,8 @@ func (ds *Devices) statInstances(d ring.Device) error {
 	return ds.dir.Call(d.Hint, func() error { _, err := os.Lstat(instancesIn(d.Hint)); return err })
 }
 
-// keepInstances returns repair.ErrRefused if a device works and has the directory of instances.
+// keepInstances guards against removing the instances' volumes: it returns repair.ErrRefused if the device works and
+// holds the instance directory.
 func (ds *Devices) keepInstances(id blobref.DeviceID) error {
 	d, ok := ds.Manager.Ring().Device(id)
 	if !ok || id != ds.dir.instanceDevice() || ds.statInstances(d) != nil {

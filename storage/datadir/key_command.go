@@ -20,7 +20,8 @@ import (
 	"golang.org/x/crypto/argon2"
 )
 
-// NoKeyCommand is the key command that puts the keys of a directory back in plaintext.
+// NoKeyCommand turns the key command off, so that a directory's keys are stored in plaintext again. A key command is an
+// operator-supplied shell command that prints the secret protecting the key files.
 const NoKeyCommand = "off"
 
 // Limits of a key command and of a recovery passphrase.
@@ -31,7 +32,7 @@ const (
 	minPassphrase     = 16 // characters
 )
 
-// ErrKeyCommand means that a key command has ended with an error, or too late.
+// ErrKeyCommand means that the key command failed or timed out.
 var ErrKeyCommand = errors.New("the key command has failed")
 
 var errOtherSecret = errors.New("the key command printed a different secret from the one that the keys are encrypted " +
@@ -68,13 +69,14 @@ func runKeyCommand(ctx context.Context, command string) ([]byte, error) {
 	return secret, nil
 }
 
-// runRecorded runs the command of a manifest, unless another user than the caller or root may have written it.
+// runRecorded runs the key command recorded in the manifest. It refuses if a user other than the caller or root may
+// have written the manifest.
 func runRecorded(ctx context.Context, path string, w *Wrapping) ([]byte, error) {
 	manifest := filepath.Join(path, "aureole.json")
 	for _, name := range []string{path, manifest, copyName(manifest)} {
 		info, err := os.Stat(name)
 		if err != nil {
-			continue // the other file has served
+			continue // the manifest or its copy may be missing
 		}
 		if st, ok := info.Sys().(*syscall.Stat_t); ok && st.Uid != 0 && int(st.Uid) != os.Geteuid() {
 			return nil, fmt.Errorf("only user %d may run the key command that %s names: %w", st.Uid, path,
@@ -89,23 +91,23 @@ type KeyCommand struct {
 	// Failure is the command's error if the keys were decrypted with the passphrase instead, and nil otherwise.
 	Failure error
 
-	key      wrappingKey // key of the files as they are, or for a directory that has none yet
-	wrapping *Wrapping   // as it shall be; nil without a key command
+	key      wrappingKey // the key that the files are encrypted with, or a new key if they are not encrypted yet
+	wrapping *Wrapping   // the desired manifest entry; nil without a key command
 }
 
 func passphraseKey(passphrase string, salt []byte) wrappingKey {
-	return argon2.IDKey([]byte(passphrase), salt, 3, 64<<10, 4, 32) // the second choice of RFC 9106
+	return argon2.IDKey([]byte(passphrase), salt, 3, 64<<10, 4, 32) // RFC 9106's second recommended parameter set
 }
 
 // KeySettings are the settings of a server that concern its key command.
 type KeySettings struct {
-	Command       string // empty for the command that the directories name, if any; or NoKeyCommand
-	Passphrase    string // for recovery. The first command needs one; later it must be right if it is given.
+	Command       string // empty to use the command recorded in the manifest, if any; NoKeyCommand to turn it off
+	Passphrase    string // recovery passphrase; required when a command is first set, and later verified if given
 	NewPassphrase string // replaces the passphrase
 }
 
-// RunKeyCommand gets the wrapping key of a server's directories, and changes nothing. The passphrase opens the keys if
-// the command that the directories name fails, and in place of a lost secret, so that another command can take over.
+// RunKeyCommand obtains the wrapping key, which encrypts a server's key files. It changes nothing on disk. The recovery
+// passphrase unlocks the key if the recorded command fails, or if its secret is lost and a new command is taking over.
 func RunKeyCommand(ctx context.Context, paths []string, s KeySettings) (k KeyCommand, err error) {
 	home := Home(paths)
 	m, _ := ReadManifest(home) // Open reports the problem with a directory
@@ -153,7 +155,8 @@ func RunKeyCommand(ctx context.Context, paths []string, s KeySettings) (k KeyCom
 	return k, nil
 }
 
-// unlock returns the key of a Wrapping with a copy of it, or a new key if there is no Wrapping.
+// unlock decrypts w's wrapping key with the secret or the passphrase, and returns it with a copy of w. If w is nil, it
+// generates a new key.
 func unlock(w *Wrapping, secret []byte, passphrase string) (KeyCommand, error) {
 	if w == nil {
 		key := make([]byte, 32)
@@ -161,7 +164,7 @@ func unlock(w *Wrapping, secret []byte, passphrase string) (KeyCommand, error) {
 		return KeyCommand{key: key, wrapping: new(Wrapping)}, nil
 	}
 	key, ok := wrappingKey(secret).open(w.ByCommand)
-	if passphrase != "" { // also if the secret has served, so that a recovery can be rehearsed
+	if passphrase != "" { // check it even if the secret worked, so that recovery can be rehearsed
 		if key, ok = passphraseKey(passphrase, w.Salt).open(w.ByPassphrase); !ok {
 			return KeyCommand{}, errors.New("the recovery passphrase is wrong; nothing was changed")
 		}
@@ -171,7 +174,7 @@ func unlock(w *Wrapping, secret []byte, passphrase string) (KeyCommand, error) {
 	return KeyCommand{key: key, wrapping: new(*w)}, nil
 }
 
-// UseKeyCommand encrypts or decrypts the files with keys, as k says. Call it before any key is read.
+// UseKeyCommand encrypts or decrypts the key files to match k. Call it before any key is read.
 func (d *Dir) UseKeyCommand(k KeyCommand) error {
 	from, to, old := Secrets{k.key}, Secrets{k.key}, d.manifest.Wrapping
 	if k.wrapping == nil {

@@ -12,10 +12,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
-// The steps by which stopped nodes become one single server. Each step can be repeated after a crash.
+// This file has the steps that merge the data directories of stopped cluster nodes into one standalone server. Each
+// step can be repeated after a crash.
 
-// WithdrawLog renames the log of a node, so that the server cannot start as a node any more. It returns the new path,
-// at which there is nothing if the log was lost.
+// WithdrawLog renames a node's Raft log, so that the server cannot start as a node any more. It returns the new path,
+// which does not exist if the log was lost.
 func (d *Dir) WithdrawLog() (string, error) {
 	path := d.Log() + ".replaying"
 	if err := mirrorfs.Isolate(d.Store()); err != nil { // the other copies still have their logs
@@ -30,7 +31,7 @@ func (d *Dir) WithdrawLog() (string, error) {
 // ReplayedLog returns the directory whose existence indicates that DiscardLog was called.
 func (d *Dir) ReplayedLog() string { return d.Log() + ".replayed" }
 
-// DiscardLog records that the metadata store has all that it will get from logs and other stores, and removes the
+// DiscardLog records that the replay of logs and other stores into the metadata store is complete, and removes the
 // withdrawn log. A store that was set aside may have rows that no other store has, so that store is kept (see Kept),
 // and so is the log while KeepOrphans is set.
 func (d *Dir) DiscardLog() error {

@@ -13,7 +13,7 @@ import (
 )
 
 // masterKeyFile has every version of the master key that this node has seen, one in hex on each line, the oldest first.
-// Lines are only ever added, so the newest file opens every backup. The metadata store says which key is in use.
+// Lines are only ever added, so the newest file can decrypt every backup. The metadata store says which key is in use.
 const masterKeyFile = "node.key"
 
 const masterKeySize = 32
@@ -42,8 +42,9 @@ func FormatMasterKeys(keys [][]byte) (text []byte) {
 	return text
 }
 
-// parseMasterKeys is like ParseMasterKeys for a file whose lines may be encrypted. It omits a line of another wrapping
-// key, which a disk can bring back after an absence, and a key that the file has in both forms.
+// parseMasterKeys is like ParseMasterKeys for a file whose lines may be encrypted. It skips lines encrypted with a
+// different wrapping key, which can come from a disk that was absent for a while. A key present both encrypted and in
+// plaintext is returned once.
 func (s Secrets) parseMasterKeys(text []byte) ([][]byte, error) {
 	var lines [][]byte
 	for line := range bytes.FieldsSeq(text) {
@@ -145,8 +146,8 @@ func (d *Dir) MergeMasterKeys(other string) ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, _ := OpenSecrets(other)     // its machine may be gone with the secret,
-	more, _ := s.MasterKeys(other) // and the disk may have failed
+	s, _ := OpenSecrets(other)     // best effort: the secret may have been lost with its machine
+	more, _ := s.MasterKeys(other) // best effort: the disk may have failed
 	keys = appendNew(keys, more...)
 	return keys, d.writeMasterKeys(keys)
 }
@@ -161,7 +162,8 @@ func (s *Store) SaveMasterKeys(keys [][]byte) error {
 	return err
 }
 
-// RemoveSecrets removes the master key, the root's credentials, and the keys of the cluster's authorities.
+// RemoveSecrets removes the master key, the root's credentials, and the keys of the cluster's TLS CA and instance
+// identity certificate.
 func (d *Dir) RemoveSecrets() error {
 	key := filepath.Join(d.path, masterKeyFile)
 	for _, name := range []string{

@@ -22,7 +22,7 @@ type Membership struct {
 	ComputeOnly bool `json:"computeOnly,omitempty"`
 }
 
-// Membership returns nil unless the server is a cluster node.
+// Membership returns the server's cluster membership, or nil for a standalone server.
 func (d *Dir) Membership() *Membership { return d.manifest.Membership }
 
 // SetMembership records that the server is a cluster node or, if m is nil, that it is a single server again.

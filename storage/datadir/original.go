@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
-// originalFile is a file that contains its own creation time. No program that copies files can preserve that time, but
-// a snapshot of a disk does.
+// originalFile is used to detect that a data directory has been copied. It contains its own creation time. No program
+// that copies files can preserve that time, but a snapshot of a disk does.
 const originalFile = "original"
 
 // birth returns the time at which a file was created, or its inode if the file system does not record that time.

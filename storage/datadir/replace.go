@@ -21,8 +21,8 @@ func (ds *Devices) own() []ring.Device {
 	})
 }
 
-// Reconcile opens the devices whose disks were missing or full and work now, and gives the metadata store and the keys
-// the copies that they lack. A running server must call it every few seconds.
+// Reconcile opens the devices whose disks were missing or full and work now, and creates missing copies of the metadata
+// store and the keys. A running server must call it every few seconds.
 func (ds *Devices) Reconcile(ctx context.Context) error {
 	for _, d := range ds.own() {
 		if _, waits := ds.awaited.Load(d.ID); waits && ds.dir.faultAt(d.Hint) == nil {
@@ -35,7 +35,8 @@ func (ds *Devices) Reconcile(ctx context.Context) error {
 	return ds.cfg.Store.reconcile(ctx, ds.own)
 }
 
-// copyStore is the last step of a change of the devices. The change remains in effect even if the copies have to wait.
+// copyStore updates the per-disk copies of the metadata store and the keys after a device change. A failure is only
+// logged: the device change stays in effect, and Reconcile retries.
 func (ds *Devices) copyStore(ctx context.Context) {
 	if err := ds.cfg.Store.reconcile(ctx, ds.own); err != nil {
 		ds.cfg.Logger.Warn("the metadata store and the keys will be replicated later", "err", err)
@@ -55,8 +56,8 @@ func (ds *Devices) Remove(ctx context.Context, id blobref.DeviceID) (repair.Fore
 	return f, err
 }
 
-// Replace gives the number and the share of a lost device of this server to the empty directory at path, which is the
-// device's own path if it is "". Object data is rebuilt in the background. The errors are ring.ErrNoDevice,
+// Replace gives the ID and the ring assignments of a lost device of this server to the empty directory at path, which
+// is the device's own path if it is "". Object data is rebuilt in the background. The errors are ring.ErrNoDevice,
 // ErrUnusable, ErrDeviceExists and repair.ErrRefused. After any other error, or a crash, Replace can be repeated.
 func (ds *Devices) Replace(ctx context.Context, id blobref.DeviceID, path string) error {
 	ds.changing.Lock()

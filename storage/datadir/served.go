@@ -2,7 +2,7 @@ package datadir
 
 import "reflect"
 
-// Served records how a server was started on a data directory. This package does not know what the settings mean.
+// Served records how a server was started on a data directory. The settings are opaque to this package.
 type Served struct {
 	// Path is the first data directory of that start. The settings do not hold for a copy at another path.
 	Path     string              `json:"path"`

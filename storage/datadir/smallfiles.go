@@ -105,7 +105,7 @@ func readSmallFiles(path string) (smallFiles, error) {
 	return files, nil
 }
 
-// writeTo writes the files that a directory lacks or has otherwise.
+// writeTo writes the files that are missing or different in the directory at path.
 func (files smallFiles) writeTo(path string) error {
 	for _, name := range replicatedFiles() {
 		to, write := filepath.Join(path, name), WriteFile

@@ -116,7 +116,8 @@ func (d *Dir) listenIn(k *disk) error {
 	return nil
 }
 
-// listenAt replaces a socket that a killed server has left, which is safe because the directory is locked.
+// listenAt listens on the admin socket in dir. It replaces a socket that a killed server has left, which is safe
+// because the directory is locked.
 func listenAt(dir string) (net.Listener, error) {
 	name := filepath.Join(dir, adminSocket)
 	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {

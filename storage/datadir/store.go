@@ -36,8 +36,9 @@ func VerifyStore(ctx context.Context, c local.Config, dir string) error {
 type StoreConfig struct {
 	Engine    local.Config // OpenStore sets Dir, MustExist, Logger and FS
 	DataDirs  []string     // all data directories of the server
-	StoreDirs []string     // directories that have the metadata store instead of DataDirs
-	Replicas  int          // at most 1 or 3 copies; 0 keeps the last choice. 1 also accepts an outdated copy.
+	StoreDirs []string     // if set, these directories hold the metadata store instead of DataDirs
+	// Maximum number of copies, 1 or 3; 0 keeps the previous setting. With 1, an outdated copy is accepted.
+	Replicas int
 	// OneBodyReplica indicates that the operator keeps one replica of each object, and so needs only one disk.
 	OneBodyReplica bool
 	Logger         *slog.Logger
@@ -53,7 +54,7 @@ type Store struct {
 	storeOnly []string // the directories that are only for the metadata store
 
 	reconciling lock.Mutex
-	retryAt     map[string]time.Time // keyed by data directory, when it may get a copy again
+	retryAt     map[string]time.Time // by data directory: earliest time for the next attempt to copy the store there
 	placed      atomic.Pointer[placement]
 
 	log    *local.Store // log of a node; see OpenLog
@@ -61,8 +62,8 @@ type Store struct {
 }
 
 // OpenStore opens the metadata store of dir. It returns ErrOtherStore if the metadata store is older than the one that
-// was served last, or belongs to another server, and cluster.ErrNewerVersion or kv.ErrOlderVersion if it needs another
-// program. After ErrSetAside it can be called again. The caller must call Close.
+// was served last, or belongs to another server, and cluster.ErrNewerVersion or kv.ErrOlderVersion if it needs a
+// different release. After ErrSetAside it can be called again. The caller must call Close.
 func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
 	s := &Store{dir: dir, cfg: cfg, retryAt: make(map[string]time.Time)}
 	c := cfg.Engine
@@ -138,7 +139,8 @@ func (s *Store) Warnings() []string {
 	return found
 }
 
-// ReplicateIdentity copies the small files that other packages have written to Dir.Path to the other directories.
+// ReplicateIdentity copies the key and credential files that other packages have written to Dir.Path to the other
+// directories.
 func (s *Store) ReplicateIdentity() { s.dir.replicate() }
 
 func (s *Store) logConfig(shards int, mustExist bool) local.Config {
@@ -149,8 +151,7 @@ func (s *Store) logConfig(shards int, mustExist bool) local.Config {
 	return c
 }
 
-// OpenLog opens the metadata store for the replicated logs of a node. If empty is set, it removes an existing one
-// first.
+// OpenLog opens the store that holds a node's Raft logs. If empty is set, it removes an existing one first.
 func (s *Store) OpenLog(empty bool) (*local.Store, error) {
 	c := s.logConfig(s.KV.Shards(), !empty && s.dir.Started() && !exists(s.dir.Log()+damagedSuffix))
 	c.FS = s.mirror

@@ -18,9 +18,11 @@ import (
 
 const (
 	logSuffix = "-log"
-	// aloneFile holds the last epoch at which one of two copies of the metadata store continued without the other.
+	// aloneFile holds the last mirrorfs epoch (the generation number of the copies) at which one of two copies of the
+	// metadata store continued without the other.
 	aloneFile = "store.alone"
-	// nodeCopies is enough for a node to outlive any of its disks. The other nodes have the metadata store too.
+	// nodeCopies is the number of metadata store copies on a cluster node. Two survive the loss of any one disk, and
+	// other nodes have further replicas.
 	nodeCopies = 2
 )
 
@@ -38,8 +40,8 @@ func (d *Dir) storeDirs() []string {
 	return dirs
 }
 
-// NewestReplicas returns the directories of the replicas of a stopped server's store that are known to have all
-// commits.
+// NewestReplicas returns the directories whose copy of the metadata store is known to have all commits. The server must
+// be stopped.
 func NewestReplicas(dir *Dir) []string {
 	if !exists(mirrorfs.EpochFile(dir.Store())) {
 		return []string{dir.Store()}
@@ -98,7 +100,7 @@ func (s *Store) acceptOutdated(copies int) bool {
 	d := s.dir
 	if working := d.working(); copies == 2 && len(working) >= max(2, len(d.all())-1) &&
 		!slices.ContainsFunc(working, func(k *disk) bool { return k.alone > mirrorfs.Epoch(d.Store()) }) {
-		return true // the missing copy would have told the other disks
+		return true // had the missing copy continued alone, aloneFile on the other disks would say so
 	}
 	isNew := func(path string) bool { return !slices.Contains(pathsOf(d.all()), path) }
 	declaredLost := len(d.all()) == 2 && (s.cfg.OneBodyReplica || slices.ContainsFunc(s.cfg.DataDirs, isNew))
@@ -109,7 +111,8 @@ func (s *Store) acceptOutdated(copies int) bool {
 	return d.Membership() == nil || d.markCopied() == nil
 }
 
-// findStoreDirs labels the new directories of StoreDirs, and finds those that have their labels.
+// findStoreDirs fills s.storeOnly with the directories dedicated to the metadata store, and writes a label file into
+// new ones.
 func (s *Store) findStoreDirs() error {
 	d := s.dir
 	for _, path := range slices.Concat(s.cfg.DataDirs, s.cfg.StoreDirs) {
@@ -211,7 +214,7 @@ func (s *Store) reconcile(ctx context.Context, own func() []ring.Device) error {
 		paths = append(paths, d.Hint)
 	}
 	defer s.placed.Store(&p)
-	// First, so that the next start looks for copies wherever they may be.
+	// Record the directories first, so that the next start finds every copy.
 	if err := s.dir.setDisks(slices.Concat(paths, s.dir.manifest.Disks, s.paths())); err != nil {
 		return err
 	}
@@ -221,7 +224,7 @@ func (s *Store) reconcile(ctx context.Context, own func() []ring.Device) error {
 			keep = append(keep, StoreDir(path))
 		}
 	}
-	// A copy that is in use goes only when the others are complete.
+	// Drop a copy that is in use only once the wanted copies are complete.
 	if err := s.mirror.Shrink(max(p.copies, len(s.paths())), keep); err != nil {
 		return err
 	} else if len(keep) == p.copies {
@@ -239,7 +242,8 @@ func (s *Store) reconcile(ctx context.Context, own func() []ring.Device) error {
 	return s.dir.setDisks(append(paths, inUse...))
 }
 
-// attach reports whether a directory has a copy that is in use, after trying to give it one.
+// attach tries to create a copy of the metadata store in a data directory, unless it has one. It reports whether the
+// directory has a copy in use afterwards.
 func (s *Store) attach(ctx context.Context, path string) bool {
 	began := time.Now()
 	if slices.Contains(s.paths(), path) || began.Before(s.retryAt[path]) {
@@ -252,7 +256,7 @@ func (s *Store) attach(ctx context.Context, path string) bool {
 	}
 	err := s.mirror.Attach(ctx, StoreDir(path))
 	s.retryAt[path] = time.Now().Add(2 * time.Since(began))
-	if err == nil { // a bad disk must not take all time
+	if err == nil { // the backoff above keeps a bad disk from taking up all the time
 		s.cfg.Logger.Info("the metadata store has an up-to-date copy", "data", path)
 	}
 	return err == nil

@@ -27,13 +27,13 @@ type contents struct {
 	epoch     uint64 // epoch of its copy of the metadata store
 	alone     uint64 // see aloneFile
 	hasStore  bool
-	hasGuests bool // or their volumes
+	hasGuests bool // it holds instances or their volumes
 }
 
 // owner returns the id of the server to which the directory belongs, or "".
 func (c contents) owner() string { return cmp.Or(c.manifest.ID, c.label.Region) }
 
-// inspect changes nothing.
+// inspect reads the identifying files of the directory at path, without changing anything.
 func inspect(path string) contents {
 	c := contents{path: path}
 	if c.err = RefuseMinIO(path); c.err != nil {
@@ -56,7 +56,7 @@ func inspect(path string) contents {
 	return c
 }
 
-// inspectAll inspects directories at once. It waits for a disk that hangs only until another has shown a manifest.
+// inspectAll inspects directories concurrently. It waits for a disk that hangs only until another has shown a manifest.
 func inspectAll(paths []string) []contents {
 	running, found := make([]contents, len(paths)), make([]contents, len(paths))
 	for i, err := range mirrorfs.Race(len(paths), 1, func(i int) error {
@@ -73,7 +73,7 @@ func inspectAll(paths []string) []contents {
 	return found
 }
 
-// survey inspects the named directories, and those that their server remembers. newest has the manifest that the
+// survey inspects the named directories, and the others that their manifest lists. newest has the manifest that the
 // server wrote last, and is the zero value if no directory has one.
 func survey(named []string) (found []contents, newest contents) {
 	var paths []string
@@ -122,13 +122,15 @@ func prefer(a, b bool) int {
 	return 1
 }
 
-// byHome sorts the directory first that should have the files of which there is only one copy.
+// byHome orders directories by their suitability as the home directory, which holds the unreplicated files: those with
+// instances first, then by device ID.
 func byHome(a, b contents) int {
 	return cmp.Or(prefer(a.hasGuests, b.hasGuests),
 		cmp.Compare(cmp.Or(a.label.ID, math.MaxUint16), cmp.Or(b.label.ID, math.MaxUint16)))
 }
 
-// Home returns a directory that works and has the small files of the server to which paths belong, or else paths[0].
+// Home returns a directory that works and has the current manifest of the server to which paths belong, or else
+// paths[0].
 func Home(paths []string) string {
 	if path := findRunning(paths); path != "" {
 		return path
@@ -144,9 +146,9 @@ func Home(paths []string) string {
 	return paths[0]
 }
 
-// Open locks the directories of a server: those of paths that belong to it, in any order, and those that it remembers.
-// A directory that fails, hangs or is empty is omitted. If no directory belongs to a server, paths[0] must be missing
-// or empty, and becomes that of a new server. An older schema is migrated. The caller must call Close.
+// Open locks the directories of a server: those of paths that belong to it, in any order, and those that its manifest
+// lists. A directory that fails, hangs or is empty is omitted. If no directory belongs to a server, paths[0] must be
+// missing or empty, and becomes that of a new server. An older schema is migrated. The caller must call Close.
 func Open(paths ...string) (*Dir, error) {
 	found, newest := survey(paths)
 	if err := checkFound(found, newest); err != nil {
@@ -207,7 +209,8 @@ func checkFound(found []contents, newest contents) error {
 	return nil
 }
 
-// openHome locks the disks of a server, and opens the best of them with the newest small files.
+// openHome locks a server's disks, picks the best one as the home directory, updates its manifest and keys to the
+// newest versions, and opens it.
 func openHome(own []*disk, newest contents) (*Dir, error) {
 	var homes []*disk
 	var failure error

@@ -34,8 +34,8 @@ type Wrapping struct {
 // wrappedPrefix begins each line of a file that is encrypted.
 const wrappedPrefix = "aureole-wrapped:"
 
-// wrappingKey encrypts lines. The nonce follows from the content, so equal lines stay equal: files can then be compared
-// and merged without the key. A nil key leaves all in plaintext.
+// wrappingKey encrypts lines. The nonce is derived from the content, so equal lines stay equal: files can then be
+// compared and merged without the key. A nil key leaves everything in plaintext.
 type wrappingKey []byte
 
 func (k wrappingKey) derive(purpose string, data []byte) []byte {
@@ -63,7 +63,7 @@ func (k wrappingKey) open(sealed []byte) ([]byte, bool) {
 	return plain, err == nil
 }
 
-// wrap returns a text as one line.
+// wrap encrypts text and encodes it as a single line.
 func (k wrappingKey) wrap(text []byte) []byte {
 	if k == nil {
 		return text
@@ -80,7 +80,8 @@ func (k wrappingKey) unwrap(text []byte) ([]byte, error) {
 	if !isWrapped(text) {
 		return text, nil
 	}
-	sealed, _ := base64.StdEncoding.AppendDecode(nil, bytes.TrimSpace(text[len(wrappedPrefix):])) // open notices
+	// Invalid base64 makes open fail.
+	sealed, _ := base64.StdEncoding.AppendDecode(nil, bytes.TrimSpace(text[len(wrappedPrefix):]))
 	if plain, ok := k.open(sealed); ok {
 		return plain, nil
 	}
@@ -143,7 +144,7 @@ func (d *Dir) Secrets() (Secrets, error) {
 	return s, err
 }
 
-// secretFiles returns the files with keys in a directory, except those that have a copy.
+// secretFiles returns the paths of a directory's key files, except those that have a checksummed .copy file.
 func secretFiles(path string) []string {
 	files, _ := filepath.Glob(filepath.Join(TLSDir(path), "acme-*", "*")) // the pattern is valid
 	for _, name := range []string{
@@ -154,7 +155,8 @@ func secretFiles(path string) []string {
 	return files
 }
 
-// convert writes the files with keys in a directory as to would, and removes the remains of earlier writes.
+// convert rewrites a directory's key files, decrypting with from and encrypting with to. When encrypting, it also
+// removes leftover files from earlier writes.
 func convert(path string, from, to Secrets) error {
 	for _, name := range secretFiles(path) {
 		data, err := from.Read(name)

@@ -13,10 +13,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// ErrTooFewFragments means that fewer cells of a stripe can be read than the code has data fragments.
+// ErrTooFewFragments means that too few fragments are readable to reconstruct part of the blob.
 var ErrTooFewFragments = errors.New("erasure: too few fragments")
 
-// Decoder reads a blob from its fragments. It must not be used by several goroutines at once.
+// Decoder reads a blob from its fragments, one stripe at a time. A stripe consists of one cell (a block of up to
+// CellSize bytes) from each fragment. It must not be used by several goroutines at once.
 type Decoder struct {
 	codec    *Codec
 	ctx      context.Context // context for the sources, whose streams outlive a single read
@@ -43,8 +44,8 @@ func (c *Codec) NewDecoder(sources []Source) *Decoder {
 	return d
 }
 
-// Expect announces that n bytes from offset off on will be read in order. All these reads then share one call of each
-// source.
+// Expect announces that n bytes from offset off on will be read in order. The decoder can then stream the range with a
+// single Read call per source.
 func (d *Decoder) Expect(off, n int64) { d.from, d.to = off, min(off+n, d.fragment.Blob().Size) }
 
 // WriteRange writes n bytes of the blob to w, beginning at off, or fewer if the blob ends before. It returns how many
@@ -84,7 +85,8 @@ func (d *Decoder) ReadAt(p []byte, off int64) (int, error) {
 	return int(n), err
 }
 
-// WriteFragment writes the fragment with an index to w. Errors are as for WriteRange.
+// WriteFragment writes the fragment with the given index to w, reconstructing it if necessary. Errors are as for
+// WriteRange.
 func (d *Decoder) WriteFragment(ctx context.Context, w io.Writer, index int) (err error) {
 	defer context.AfterFunc(ctx, d.cancel)()
 	defer clear(d.cells)

@@ -30,7 +30,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// CellSize is the number of bytes that a fragment has of each stripe. A device keeps a checksum for that many bytes.
+// CellSize is the size of a cell, one fragment's part of a stripe. It matches a device's checksum block size.
 const CellSize = 64 << 10
 
 // Locate returns where the byte at offset off of a blob is: in which data fragment and at which offset there. n is the

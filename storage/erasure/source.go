@@ -21,7 +21,7 @@ type Source struct {
 	Read func(ctx context.Context, w io.Writer, off, n int64) error
 }
 
-// source reads the cells of a Source.
+// source reads a Source one cell (a block of up to CellSize bytes) at a time.
 type source struct {
 	Source
 	failedAt int64 // offset of the last cell that could not be read; -1 if there is none

@@ -12,16 +12,16 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// An export may take hours, so each step outlasts a failover of the database. Cut waits less, because the caller can
-// hold the blobs of other nodes only for a minute.
+// Retry timeouts for an unavailable database. An export may take hours, so each step waits long enough to survive a
+// failover. Cut waits less, because the caller can block blob deletion on other nodes for only a minute.
 const exportTimeout, cutTimeout = 2 * time.Minute, 30 * time.Second
 
-// Fold returns the shard of an embedded store with n shards that gets the rows of an index shard of the database. A
-// shard that both have keeps its number.
+// Fold maps an index shard of the external database to a shard of an embedded store with n shards. A shard number that
+// exists in both is unchanged.
 func Fold(shard kv.Shard, n int) kv.Shard { return 1 + (shard-1)%kv.Shard(n-1) }
 
-// Export copies the database, as it is at one moment, to an embedded store while the cluster serves. Rows get new
-// revisions. The methods must be called in the order Copy, Cut, Finish; and Close in any case.
+// Export copies a point-in-time snapshot of the external index database to an embedded store while the cluster stays
+// online. Rows get new revisions. The methods must be called in the order Copy, Cut, Finish; and Close in any case.
 type Export struct {
 	store     *Store
 	to        kv.Store
@@ -97,8 +97,8 @@ func (e *Export) replay(ctx context.Context, heads []kv.Index) error {
 // Cut chooses the moment of the export, and calls checkpoint at that moment to save the control shard. checkpoint may
 // be called several times; only the last call is valid.
 //
-// Commits of all nodes wait meanwhile. Correctness does not rely on that wait: Cut reads all heads before and after
-// checkpoint, and succeeds only if none has changed.
+// Commits of all nodes wait meanwhile. Correctness does not rely on that wait: Cut reads all heads (each shard's last
+// commit index) before and after checkpoint, and succeeds only if none has changed.
 func (e *Export) Cut(ctx context.Context, checkpoint func() error) error {
 	const cutTries = 4
 	end := time.Now().Add(cutTimeout)
@@ -115,6 +115,8 @@ func (e *Export) Cut(ctx context.Context, checkpoint func() error) error {
 	return unavailableError("a node does not pause its commits to the index database")
 }
 
+// tryCut pauses commits, waits for the heads to stop changing, and calls checkpoint. It reports whether the heads were
+// still unchanged afterwards.
 func (e *Export) tryCut(ctx context.Context, checkpoint func() error) (still bool, err error) {
 	end := time.Now().Add(maxPause)
 	e.store.pauseNodes(ctx, maxPause)

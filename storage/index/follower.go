@@ -25,7 +25,7 @@ type row struct {
 	revision kv.Index
 }
 
-// page holds all rows of a shard in [from, end) after the commit index.
+// page holds all of a shard's rows in [from, end), as of the commit in its index field.
 type page struct {
 	rows      []row
 	from, end string
@@ -73,13 +73,13 @@ func outlast[T any](ctx context.Context, timeout time.Duration, read func() (T, 
 
 // follower copies a shard that is being written. A view of a database lives only for seconds, so the follower reads
 // each page in a view of its own, and replays the commits in between. After each step, the copy has exactly the rows
-// before cursor as they were after the commit applied. After an error the follower must not be used again.
+// before f.cursor, as of commit f.applied. After an error the follower must not be used again.
 type follower struct {
 	source  kv.Store
 	shard   kv.Shard
-	commit  func(ctx context.Context, b *kv.Batch, revisions []kv.Index) error // to the copy
+	commit  func(ctx context.Context, b *kv.Batch, revisions []kv.Index) error // writes a batch to the copy
 	watcher kv.Watcher
-	timeout time.Duration // for a source that is unavailable
+	timeout time.Duration // how long to retry while the source is unavailable
 
 	cursor  string
 	applied kv.Index
@@ -146,7 +146,7 @@ func (f *follower) replay(ctx context.Context, to kv.Index) error {
 	return nil
 }
 
-// write writes rows with different keys to the copy.
+// write writes rows to the copy in batches. The keys must be distinct.
 func (f *follower) write(ctx context.Context, rows []row) error {
 	slices.SortFunc(rows, func(a, b row) int { return strings.Compare(a.key, b.key) })
 	for len(rows) > 0 {
@@ -198,7 +198,7 @@ func newBacklog(ctx context.Context, w kv.Watcher) *backlog {
 	return b
 }
 
-// Next waits under the context of newBacklog.
+// Next returns the next buffered event. It ignores its context and uses the one passed to newBacklog.
 func (b *backlog) Next(context.Context) (kv.Event, error) {
 	e, ok := <-b.events
 	if !ok {

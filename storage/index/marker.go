@@ -10,8 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// ownRow is the only row of this package in an index shard. In an embedded shard it is the marker, whose absence is a
-// condition of every commit. In the database it names the mover that may write the shard.
+// ownRow is the key of the row that coordinates an index shard's migration to the external database. In an embedded
+// shard it holds the marker, which blocks all commits while it exists. In the database it holds the token of the mover
+// that may write the shard.
 const ownRow = "\x00index"
 
 // The keys of all other rows are in [firstKey, endKey).
@@ -20,7 +21,7 @@ const firstKey, endKey = "\x01", "\xff"
 // The values of a marker.
 const (
 	markerFrozen = "frozen" // reads continue and commits wait; any node may remove this marker
-	markerMoved  = "moved"  // for ever
+	markerMoved  = "moved"  // the shard is in the database; permanent
 )
 
 // maxFreeze is how long a commit waits for a cutover before it assumes that the migrating node has died.

@@ -83,8 +83,9 @@ func (s *Store) moveNext(ctx context.Context) error {
 	return nil
 }
 
-// beginMove prepares the database, and makes sure that every node looks for markers. A node does so if it has a
-// database, or has found an id in the location when it started. So the id is recorded before the nodes are asked.
+// beginMove prepares the database, and makes sure that every node checks shards for migration markers (see ownRow). A
+// node does so if it is configured with a database, or found an IndexLocation.ID at startup. The ID is therefore
+// recorded before the nodes are asked to confirm.
 func (s *Store) beginMove(ctx context.Context, l *cluster.IndexLocation) error {
 	if s.cfg.Connect == nil {
 		return fmt.Errorf("%w: %w", ErrRefused, ErrNoDatabase)
@@ -113,13 +114,14 @@ func (s *Store) beginMove(ctx context.Context, l *cluster.IndexLocation) error {
 	return s.setLocation(ctx, l)
 }
 
-// raiseHeads records the heads of db. An earlier attempt may have prepared another database under the same id. All
-// heads then rise above those of that database, which from then on counts as an older copy.
+// raiseHeads records the heads of db (each shard's last commit index). An earlier attempt may have prepared another
+// database under the same id. All heads then rise above those of that database, which from then on counts as an older
+// copy.
 func (s *Store) raiseHeads(ctx context.Context, db Database) error {
 	recorded, _, err := s.recordedHeads(ctx)
 	floor, end := slices.Max(recorded)+1, kv.Shard(Shards)
 	if floor == 1 {
-		end = 2 // one commit is enough to show the next attempt that there was this one
+		end = 2 // one commit is enough for a later attempt to detect this one
 	}
 	if err == nil {
 		err = raise(ctx, db, end, floor)
@@ -170,7 +172,7 @@ func (s *Store) moveShard(ctx context.Context, db Database, shard kv.Shard) erro
 			return err
 		}
 	}
-	for range 100 { // until so little is left that commits can wait for it
+	for range 100 { // catch up until the remaining lag is short enough to block commits for
 		start := time.Now()
 		head, err := headOf(ctx, s.Store, shard)
 		if err == nil {
@@ -185,6 +187,7 @@ func (s *Store) moveShard(ctx context.Context, db Database, shard kv.Shard) erro
 	return m.cutOver(ctx)
 }
 
+// claim makes m the only mover that may write the shard, unless the shard has already moved.
 func (m *mover) claim(ctx context.Context) error {
 	if err := m.store.verify(ctx, m.db, m.shard); err != nil {
 		return err
@@ -212,7 +215,8 @@ func (m *mover) replaceToken(ctx context.Context) error {
 	return err
 }
 
-// load keeps the head of the shard above all revisions and views of the embedded shard so far.
+// load writes a batch to the database, provided that m's token is still current. It keeps the shard's head above every
+// revision and view index of the embedded shard so far.
 func (m *mover) load(ctx context.Context, b *kv.Batch, revisions []kv.Index) error {
 	if m.token == nil {
 		b.IfAbsent([]byte(ownRow))
@@ -251,8 +255,9 @@ func (m *mover) copyPage(ctx context.Context) error {
 	return m.write(ctx, slices.Collect(maps.Values(missing)))
 }
 
+// cutOver freezes the embedded shard, replays its last commits, and then marks it as moved and deletes its rows.
 func (m *mover) cutOver(ctx context.Context) error {
-	// Commits would wait for maxFreeze if the end of the command interrupted the cutover.
+	// Ignore cancellation: an interrupted cutover would block commits for maxFreeze.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*maxFreeze)
 	defer cancel()
 	b := new(kv.Batch)
@@ -269,7 +274,7 @@ func (m *mover) cutOver(ctx context.Context) error {
 		err = m.store.recordHeads(ctx, m.db)
 	}
 	if err != nil {
-		_ = m.store.thaw(ctx, m.shard, marker{revision: frozen.Index}) // or else the next commit does
+		_ = m.store.thaw(ctx, m.shard, marker{revision: frozen.Index}) // if this fails, the next commit thaws the shard
 		return err
 	}
 	b = new(kv.Batch)

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// method is called with an operation and a duration in nanoseconds.
+// method is this package's peer RPC. A request holds an opcode and a duration in nanoseconds.
 const method peer.Method = 50
 
 const (
@@ -23,7 +23,7 @@ const (
 // maxPause is the longest time for which an export delays commits.
 const maxPause = 5 * time.Second
 
-// Serve connects the store with those of the other nodes.
+// Serve registers the store's RPC handler on n, and lets the store call other nodes through n.
 func (s *Store) Serve(n *cluster.Node) {
 	s.node.Store(n)
 	n.Handle(method, func(ctx context.Context, _ *peer.Conn, request []byte) ([]byte, error) {

@@ -13,8 +13,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// headsRow is the row of the control shard with an index that each shard of the database has reached. With an older
-// copy of the database, newer objects would not be found, and their blobs would be collected as orphans.
+// headsRow is the control shard row that records a recent head (last commit index) for each shard of the external
+// database. It is used to detect an older copy of the database. With such a copy, newer objects would not be found, and
+// their blobs would be collected as orphans.
 const headsRow = cluster.IndexRow + ".heads"
 
 const (
@@ -32,9 +33,10 @@ type Status struct {
 
 	Configured bool   `json:"configured,omitempty"` // the node was given a database
 	Failure    string `json:"failure,omitempty"`    // why the node cannot use all of the database
-	Wrong      bool   `json:"wrong,omitempty"`      // the Failure is a missing, empty or foreign database, or the login
-	Older      bool   `json:"older,omitempty"`      // the Failure is ErrOlder
-	Partial    bool   `json:"partial,omitempty"`    // the Failure is Config.Partial
+	// Failure is due to a missing, empty or foreign database, or a rejected login.
+	Wrong   bool `json:"wrong,omitempty"`
+	Older   bool `json:"older,omitempty"`   // the Failure is ErrOlder
+	Partial bool `json:"partial,omitempty"` // the Failure is Config.Partial
 }
 
 // Status returns the result of the last Check.
@@ -56,7 +58,8 @@ func (s *Store) Run(ctx context.Context) {
 	}
 }
 
-// untilCheck limits the checks of a working database to four a second for the whole cluster.
+// untilCheck returns the delay before the next check. It limits the checks of a working database to four a second for
+// the whole cluster.
 func (s *Store) untilCheck() time.Duration {
 	if n := s.node.Load(); n != nil && s.External() && s.Status().Failure == "" {
 		return max(checkInterval, time.Duration(len(n.Roster().Storing()))*time.Second/4)
@@ -98,7 +101,7 @@ func (s *Store) checkDatabase(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	recorded, _, err := s.recordedHeads(ctx) // before the heads, which only grow
+	recorded, _, err := s.recordedHeads(ctx) // read these first, since the actual heads only grow
 	if err != nil {
 		return err
 	}
@@ -119,7 +122,7 @@ func (s *Store) checkDatabase(ctx context.Context) error {
 	return err
 }
 
-// verify returns ErrOlder unless a shard has its recorded head. The other shards may be unreachable.
+// verify returns ErrOlder unless a shard has reached its recorded head. The other shards may be unreachable.
 func (s *Store) verify(ctx context.Context, db Database, shard kv.Shard) error {
 	recorded, _, err := s.recordedHeads(ctx)
 	if err != nil {
@@ -202,7 +205,7 @@ func (s *Store) AcceptLoss(ctx context.Context) error {
 			return err
 		}
 	}
-	// Caches know rows and listings by their indexes, so no index of a lost commit may be used again.
+	// Caches identify rows and listings by commit index, so the index of a lost commit must never be reused.
 	const unrecorded = 1 << 32
 	if err := raise(ctx, db, Shards, slices.Max(recorded)+unrecorded); err != nil {
 		return err

@@ -6,8 +6,9 @@
 //   - A [Store] is linearizable before, during and after a move, whichever process is killed. Rows keep their
 //     revisions.
 //   - A node that cannot use the database of its cluster returns kv.ErrUnavailable, never kv.ErrNotFound or an empty
-//     view. That includes a node without a database, and a database that is older than the last recorded heads.
-//   - A cluster that was never given a database pays for no further read and no further condition.
+//     view. That includes a node without a database, and a database that is older than the last recorded heads (each
+//     shard's last commit index).
+//   - A cluster that was never configured with a database incurs no extra reads or commit conditions.
 //
 // # Dependencies
 //
@@ -54,8 +55,8 @@ type Config struct {
 	// Connect returns the database for a cluster, without I/O. It is nil if this node was given no database.
 	Connect func(id string) (Database, error)
 	Wrong   []error // errors of Database.Health that a wrong database or login causes
-	Older   error   // its error for a database that has lost commits
-	Partial error   // its error for a database that has all shards, but not all of their rows
+	Older   error   // Health's error for a database that has lost commits
+	Partial error   // Health's error for a database that has all shards, but not all of their rows
 	Logger  *slog.Logger
 }
 
@@ -152,7 +153,8 @@ func (s *Store) Database() kv.Database {
 	return nil
 }
 
-// surveys fails on a node without a database, so that such a node is assigned no background work.
+// surveys implements kv.Database by connecting on demand. Its methods fail on a node without a database, so that such a
+// node is assigned no background work.
 type surveys struct{ store *Store }
 
 func (v surveys) Occupied(ctx context.Context, shards []kv.Shard, o kv.ScanOptions) ([]kv.Shard, error) {

@@ -228,7 +228,7 @@ func (b *Batch) checkOverlap() error {
 		order[i] = &b.Ops[i]
 	}
 	slices.SortFunc(order, func(x, y *Op) int { return bytes.Compare(x.Key, y.Key) })
-	for i := 1; i < len(order); i++ { // as long as none overlap, each one ends before the next begins
+	for i := 1; i < len(order); i++ { // the operations are sorted, so comparing neighbors is enough
 		if order[i].overlaps(order[i-1]) {
 			return overlapError(order[i])
 		}

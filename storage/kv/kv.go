@@ -145,7 +145,7 @@ type Store interface {
 	// Shards returns the number of shards, including the control shard. It never changes after the store was created.
 	Shards() int
 
-	// Usage returns metrics for metrics.
+	// Usage returns the engine's statistics.
 	Usage() Usage
 
 	// Close closes the store. Commits that are waiting return their result or ErrUnknownOutcome.

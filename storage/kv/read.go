@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// ReadBudget is the time after which a long scan should stop and continue in a new View. A database ends a View after
-// 30 seconds.
+// ReadBudget is the time after which a long scan should stop and continue in a new View. An external database aborts a
+// View after 30 seconds.
 const ReadBudget = 5 * time.Second
 
 // Read calls read with a View of a shard, and closes the View. If closing fails, Read returns that error instead of the
-// result of read: the View may have come from a deposed primary, so not even "not found" is known.
+// result of read: the View may have come from a deposed primary, so even a "not found" result is unreliable.
 //
 // The function read may only collect data, for use after Read has returned nil. A View can hold one of a few
 // connections, so read must not wait for a client or a device, nor use an index shard by other means than its View.

@@ -13,8 +13,8 @@ type Reserve uint8
 const (
 	// ReserveNone is the default. A store that is low on space accepts the batch only if it mainly deletes.
 	ReserveNone Reserve = iota
-	// ReserveHalf is for remedies that add rows, such as delete markers. A client can repeat those without end, so
-	// they must leave space for ReserveAll.
+	// ReserveHalf is for cleanup operations that add rows, such as delete markers. A client can repeat those without
+	// end, so they must leave space for ReserveAll.
 	ReserveHalf
 	// ReserveAll is for changes whose total size is bounded by the resources that exist, such as states and leases.
 	ReserveAll

@@ -2,14 +2,15 @@ package kv
 
 import "context"
 
-// Share is the copy of those control shard rows that concern a node without a replica. On a store with a Share, a
-// Watcher of the control shard returns only the changes that concern the node. One Event then stands for any number of
-// commits, and a row that enters or leaves the share appears as put or deleted. Get and View still see all rows.
+// Share is a partial copy of the control shard on a node without a replica. It holds only the rows that concern that
+// node. On a store with a Share, a Watcher of the control shard returns only the changes that concern the node. One
+// Event then stands for any number of commits, and a row that enters or leaves the share appears as put or deleted. Get
+// and View still see all rows.
 type Share interface {
 	// Node returns the id of the node.
 	Node() string
-	// Covers reports whether the rows with a prefix are divided into shares. Who follows such rows must list them with
-	// List, because the changes of the others are not reported.
+	// Covers reports whether the rows with a prefix are divided into shares. A caller that watches such rows must list
+	// them with List, because changes to rows outside the share are not reported.
 	Covers(prefix string) bool
 	// Sync returns an index that includes every commit before the call, once watchers can get the events up to it.
 	// Under AllowStale, the index may come from the local copy.
@@ -21,7 +22,8 @@ type Share interface {
 	// List is like View, but the snapshot has all rows of the share with a prefix. A row with the revision 0 is a
 	// summary of the stored row.
 	List(ctx context.Context, prefix string) (View, error)
-	// Watch returns a watcher that need not report rows which the Share does not cover. It outlasts any break.
+	// Watch returns a watcher that need not report rows which the Share does not cover. The watcher survives lost
+	// connections.
 	Watch(from Index) (Watcher, error)
 }
 

@@ -7,7 +7,7 @@ type Shared interface {
 	Store
 	// Alone reports whether no other process uses it so far.
 	Alone() bool
-	// Coordinate and Coordinates are described at the functions of these names.
+	// Coordinate and Coordinates implement the package-level functions of the same names.
 	Coordinate(ctx context.Context, work func(context.Context))
 	Coordinates(ctx context.Context) bool
 	// Version returns the cluster version. See Reached.

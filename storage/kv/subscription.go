@@ -34,7 +34,7 @@ type Subscription struct {
 
 	w       Watcher
 	backlog []Event // events received from w during List
-	from    Index   // where w has begun
+	from    Index   // the commit index at which w started
 	applied atomic.Uint64
 }
 
@@ -57,8 +57,8 @@ func (s *Subscription) Start(ctx context.Context) error {
 	return nil
 }
 
-// list calls List. If that takes long, list collects the events of w meanwhile, because the store would drop them, and
-// so would never let a List of many rows succeed while it is busy.
+// list calls List. If that takes long, list collects the events of w meanwhile, because a busy store would otherwise
+// drop them, and a long List could never succeed.
 func (s *Subscription) list(ctx context.Context, w Watcher) error {
 	s.backlog = nil
 	collecting, stop := context.WithCancel(ctx)
@@ -84,6 +84,7 @@ func (s *Subscription) list(ctx context.Context, w Watcher) error {
 	return err
 }
 
+// watch opens a watcher at the control shard's current index, which it stores in s.from.
 func (s *Subscription) watch(ctx context.Context) (w Watcher, err error) {
 	if own := ShareOf(s.Store); own != nil {
 		for _, err = own.Sync(ctx); err == nil || errors.Is(err, ErrCompacted); {

@@ -38,7 +38,8 @@ func (m *Mutex) Unlock() {
 	}
 }
 
-// channel has room for one handoff, because a waiter may have counted itself without receiving yet.
+// channel returns the handoff channel, creating it on first use. It has room for one handoff, because a waiter may have
+// counted itself without receiving yet.
 func (m *Mutex) channel() chan struct{} {
 	m.create.Do(func() { m.handoff = make(chan struct{}, 1) })
 	return m.handoff

@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// repairChunk repairs a single flipped bit in the chunk at the beginning of b, which is the rest of a block. The
+// repairChunk repairs a single flipped bit in the WAL chunk at the beginning of b, which is the rest of a block. The
 // checksum of a chunk shows which bit it was. left is the number of durable bytes of the log from here on.
 func repairChunk(b []byte, number uint32, left int64) bool {
 	if left == recycleHeader && len(b) >= recycleHeader {
@@ -67,7 +67,7 @@ func rawChecksum(stored uint32) uint32 { return bits.RotateLeft32(stored-0xa282e
 // does not depend on the content of the bytes.
 func flippedBit(n int, diff uint32) (at int, bit int) {
 	table := castagnoli()
-	var effect [8]uint32 // how each bit of the byte at changes the CRC
+	var effect [8]uint32 // how each bit of the current byte changes the CRC
 	for i := range effect {
 		effect[i] = table[1<<i]
 	}

@@ -37,7 +37,8 @@ func markerValue(names []string, marker string) (value string) {
 	return value
 }
 
-// checker compares a directory with its mark.
+// checker verifies a Pebble directory against its mark, the file that records how much of each log and manifest was
+// synced. The mark is unrelated to Pebble's own marker files.
 type checker struct {
 	fs  vfs.FS
 	dir string

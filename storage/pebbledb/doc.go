@@ -1,6 +1,7 @@
-// Package pebbledb holds all that depends on the internals of Pebble: the formats of its logs and manifests, the names
-// of its files, and how it reacts to errors. The database (kv/local) and the index of a device (blob) build on it.
-// After an upgrade of Pebble, this is the package to review; TestPebbleFormatIsKnown fails if the format has changed.
+// Package pebbledb holds all code that depends on the internals of Pebble: the formats of its logs and manifests, the
+// names of its files, and how it reacts to errors. The database (kv/local) and the index of a device (blob) build on
+// it. After an upgrade of Pebble, this is the package to review; TestPebbleFormatIsKnown fails if the format has
+// changed.
 //
 //   - [MarkedFS] records what Pebble has made durable, and [OpenMarked] compares that mark with the files.
 //   - [Repair] repairs flipped bits in logs, and reports what is lost.

@@ -28,7 +28,7 @@ func newGrowingLog(f vfs.File) vfs.File {
 func (l *growingLog) Write(p []byte) (int, error) {
 	n, err := l.File.Write(p)
 	l.written += int64(n)
-	if err != nil || l.written < max(l.zeroed, zeroPiece) { // a log that stays short needs none
+	if err != nil || l.written < max(l.zeroed, zeroPiece) { // a log that stays short needs no zero fill
 		return n, err
 	}
 	zeros := make([]byte, zeroPiece)

@@ -49,8 +49,8 @@ func (f *guardFile) SyncTo(length int64) (full bool, err error) {
 	return full, err
 }
 
-// sync never retries: after an error the kernel may have dropped the pages, and the next sync would succeed although
-// the data is lost.
+// sync runs call and handles its error. It never retries: after an error the kernel may have dropped the pages, and the
+// next sync would succeed although the data is lost.
 func (f *guardFile) sync(call func() error) error {
 	if err := f.g.Err(); err != nil {
 		_, err = f.report(0, err)
@@ -76,7 +76,8 @@ func (f *guardFile) Close() error {
 	return err
 }
 
-// report returns the result for Pebble after an error. For the log, that is success.
+// report returns the result to give Pebble after an error. For the WAL it reports success, because Pebble would panic
+// otherwise; see Guard.
 func (f *guardFile) report(n int, err error) (int, error) {
 	if f.kind == logFile {
 		return n, nil

@@ -23,7 +23,7 @@ func GetFiltered(db *pebble.DB, key []byte) ([]byte, io.Closer, error) {
 		}
 	}
 	if it.Close() != nil { // also the error of the seek or the value
-		return db.Get(key) // it stops at the newest version, so it may not need the table that has failed
+		return db.Get(key) // Get stops at the newest version, so it may not need the table that failed
 	}
 	return nil, nil, pebble.ErrNotFound
 }

@@ -19,7 +19,7 @@ type Table struct {
 // Version is the state that a manifest describes.
 type Version struct {
 	MinLog uint64           // logs from this number on have data that is not in tables yet
-	Tables map[uint64]Table // keyed by number; that of a virtual table is not the number of a file
+	Tables map[uint64]Table // keyed by table number, which for a virtual table differs from its file number
 }
 
 // The tags of the fields in a version edit of Pebble.

@@ -13,7 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// MarkFile is the name of the mark in the directory of the database. Pebble ignores it.
+// MarkFile is the name of the mark, a file in the database directory that records how much of each log and manifest has
+// been synced. Pebble ignores it.
 const MarkFile = "DURABLE"
 
 // The file has three pages. The first two are written alternately, so that one of them is intact after an interrupted
@@ -169,7 +170,8 @@ func (k *markFile) write(sync bool) error {
 	return nil
 }
 
-// synced records that size bytes of a log are durable. If this fails, the mark has an older size, which is also right.
+// synced records that size bytes of a log are durable. If this fails, the mark has an older size, which is still a
+// valid lower bound.
 func (k *markFile) synced(number uint64, size int64) {
 	p := k.current[:]
 	binary.LittleEndian.PutUint64(p[4:], number)

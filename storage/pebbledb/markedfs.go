@@ -22,7 +22,8 @@ type MarkOptions struct {
 	Logger *slog.Logger // nil discards all messages
 }
 
-// MarkedFS is the file system with which Pebble must open the directory.
+// MarkedFS is a file system that records the synced size of Pebble's logs and manifests in the mark (see MarkFile), so
+// that corruption can be told from a crash. Pebble must open the directory through it.
 type MarkedFS struct {
 	vfs.FS
 	dir  string
@@ -247,8 +248,8 @@ func (m *markedManifest) Write(p []byte) (int, error) {
 func (m *markedManifest) Sync() error     { return m.sync(m.File.Sync) }
 func (m *markedManifest) SyncData() error { return m.sync(m.File.SyncData) }
 
-// sync returns only after the mark is durable, too. After it, Pebble deletes files that only the previous version of
-// the manifest needs.
+// sync syncs the manifest and its copy. It returns only after the mark is durable, too. After it, Pebble deletes files
+// that only the previous version of the manifest needs.
 func (m *markedManifest) sync(call func() error) error {
 	if err := call(); err != nil {
 		return err

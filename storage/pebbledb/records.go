@@ -43,7 +43,8 @@ func chunkChecksum(p []byte) uint32 {
 	return (c>>15 | c<<17) + 0xa282ead8
 }
 
-// scan reads the chunks of a file up to the first one with a wrong checksum. The number of a manifest is 0.
+// scan reads the chunks of a file up to the first one with a wrong checksum. number is the log's file number, or 0 for
+// a manifest.
 type scan struct {
 	r      io.Reader
 	number uint32

@@ -50,12 +50,14 @@ func Repair(fsys vfs.FS, dir string, accept bool, log *slog.Logger) (*Report, er
 		if err != nil {
 			return nil, err
 		}
-		k.synced(0, 0) // it refers to the log that was rewritten
+		k.synced(0, 0) // clear the current log's recorded size, which predates the rewrite
 		return r, errors.Join(k.file.Sync(), k.file.Close())
 	}
 	return r, nil
 }
 
+// repairLog tries to fix a damaged log by correcting up to 64 flipped bits. If that fails, it salvages the readable
+// records. The outcome is added to r.
 func (c *checker) repairLog(l fileMark, accept bool, r *Report) error {
 	name := fmt.Sprintf("%06d.log", l.Number)
 	p, err := c.read(name)

@@ -68,7 +68,7 @@ func (s *Scheduler) Unregister() {
 	s.task.Wait()
 }
 
-// TrySchedule leaves every compaction to grant.
+// TrySchedule always declines, and wakes the background goroutine, which starts the compaction in grant.
 func (s *Scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	s.notify()
 	return false, nil

@@ -6,8 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TrimCopy cuts the last log of a checkpoint after its valid records. Pebble v2.1.7 copies the whole file while it is
-// written. If commits overtake the copy, that has old bytes between new records, and Pebble refuses to open it
+// TrimCopy truncates the last log of a checkpoint after its valid records. Pebble v2.1.7 copies the whole file while it
+// is written. If commits overtake the copy, the copy has stale bytes between new records, and Pebble refuses to open it
 // (Pebble's issue 5142).
 func TrimCopy(fsys vfs.FS, dir string) error {
 	names, err := fsys.List(dir)

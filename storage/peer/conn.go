@@ -39,10 +39,10 @@ type Conn struct {
 	buffers  *sync.Pool
 	link     *link // nil at the serving end
 	nodeID   string
-	verdict  atomic.Pointer[verdict] // nil if the other end has presented no certificate
+	verdict  atomic.Pointer[verdict] // result of checking the other end's certificates; nil if it presented none
 	limit    int
-	turn     *semaphore.Weighted  // held by the call of a restricted node
-	pace     func(size int) error // if not nil, is called for each further frame of a call
+	turn     *semaphore.Weighted  // concurrency slot held by a restricted node's call; see Rule.Parallel
+	pace     func(size int) error // if not nil, rate-limits each frame after the first
 	header   [headerLen]byte
 	ctx      context.Context
 	unbind   func() bool
@@ -56,10 +56,10 @@ type Conn struct {
 type corked struct {
 	net.Conn
 	writing lock.Mutex // guards pending, because TLS also writes alerts while it reads
-	pending []byte     // gathers what is written, unless it is nil
+	pending []byte     // buffers writes while corked; nil otherwise
 
-	ahead  *frameBuffer // buffers what is read, unless it is nil
-	unread []byte       // in ahead
+	ahead  *frameBuffer // read-ahead buffer; nil if not in use
+	unread []byte       // the unconsumed part of ahead
 }
 
 func (c *corked) Read(p []byte) (int, error) {
@@ -246,7 +246,7 @@ func (c *Conn) readPayload(buf []byte, n int) ([]byte, error) {
 	return buf, nil
 }
 
-// Expect makes the call fail unless done is called within d.
+// Expect sets a timeout: the connection is closed unless done is called within d.
 func (c *Conn) Expect(d time.Duration) (done func() bool) {
 	return time.AfterFunc(d, func() { _ = c.raw.Close() }).Stop
 }
@@ -300,7 +300,7 @@ func (c *Conn) Release() { c.end(true) }
 func (c *Conn) Close() { c.end(false) }
 
 func (c *Conn) end(reuse bool) {
-	if c.unbind != nil { // never in a session, whose writer may still read c.ctx
+	if c.unbind != nil { // nil on a multiplexed connection, whose writer may still read c.ctx
 		reuse = c.unbind() && reuse
 		c.ctx, c.unbind = nil, nil
 	}

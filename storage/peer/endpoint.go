@@ -13,7 +13,7 @@ type Callers uint8
 // The groups of callers.
 const (
 	StoringNodes Callers = iota
-	AllNodes             // restricted nodes too, within the Rule of the Endpoint
+	AllNodes             // also restricted nodes (see Trusted.Restricted), subject to the Endpoint's Rule
 )
 
 // Endpoint is a call with one request and one response, both as JSON. The calling and the serving node use the same
@@ -40,7 +40,7 @@ func (c *Conn) Caller() Caller {
 	return from
 }
 
-// Payload lets a request or a response that embeds it carry bytes behind its JSON, without encoding them.
+// Payload lets a request or a response that embeds it carry bytes after its JSON, without encoding them.
 type Payload struct {
 	Data []byte `json:"-"`
 }

@@ -18,7 +18,8 @@ const (
 	protocol       = protocolFamily + "9"
 )
 
-// maxEndorsements is the number of endorsements that a node presents, and that another node examines.
+// maxEndorsements limits the endorsement chain that a node presents or verifies. An endorsement is a certificate for a
+// node, signed by the node that admitted it.
 const maxEndorsements = 32
 
 // identity is the certificate of a node, followed by its endorsements. A node creates the certificate at each start,
@@ -52,7 +53,7 @@ func newIdentity(cfg *Config) (*identity, error) {
 	return i, err
 }
 
-// certify returns a certificate in DER, by which issuer indicates that the node id has a key.
+// certify returns a DER certificate, issued by issuer, that binds the node ID to key.
 func certify(id string, key PublicKey, mayEndorse bool, issuer string, signer ed25519.PrivateKey) ([]byte, error) {
 	c := &x509.Certificate{
 		Subject: pkix.Name{CommonName: id}, NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
@@ -90,15 +91,16 @@ func (i *identity) config() *tls.Config {
 	}
 }
 
-// server accepts any client. Node.serve examines the certificates afterwards, so that it can tell the client why its
-// calls are refused.
+// server returns the server-side TLS configuration, which accepts any client. Node.serve examines the certificates
+// afterwards, so that it can tell the client why its calls are refused.
 func (i *identity) server() *tls.Config {
 	c := i.config()
 	c.ClientAuth = tls.RequestClientCert
 	return c
 }
 
-// client accepts a server if verify accepts its certificates, of which there is at least one.
+// client returns the client-side TLS configuration, which accepts a server if verify accepts its certificates, of which
+// there is at least one.
 func (i *identity) client(verify func([]*x509.Certificate) error) *tls.Config {
 	c := i.config()
 	// Go has assembly for P-256, but not for X25519. Thousands of nodes make handshakes when their server returns.

@@ -11,18 +11,20 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// A restricted node may be hostile. It waits for its own limits, and so delays no other node.
+// Limits for restricted nodes (compute-only nodes without the master key), which may be hostile. Each node is throttled
+// separately, so that it cannot delay the others.
 const (
 	// For each restricted node: its connections, its requests in a second, and the bytes of its requests in progress.
 	maxConnections, maxRequestRate, maxRequestBytes = 2048, 5000, 48 << 20
-	// leastRequest is the size as which a shorter request counts, so that maxRequestBytes also limits their number.
+	// leastRequest is the minimum size charged for a request, so that maxRequestBytes also limits the number of
+	// requests.
 	leastRequest = 8 << 10
 	// callBytes is the number of bytes that count as one further call. It is also the size of a small request.
 	callBytes = 64 << 10
 	// maxLargeBytes limits the large requests of all restricted nodes together.
 	maxLargeBytes = 256 << 20
-	// turnTimeout is how long a call waits for its turn, and arrivalTimeout how long a large frame may take to
-	// arrive.
+	// turnTimeout is how long a call waits for the rate limiter and a concurrency slot, and arrivalTimeout how long a
+	// large frame may take to arrive.
 	turnTimeout, arrivalTimeout = 10 * time.Second, time.Minute
 )
 
@@ -37,7 +39,7 @@ type Rule struct {
 	Streams bool
 }
 
-// allowance is what one restricted node is using of this node.
+// allowance holds one restricted node's connection count and its rate and byte limiters.
 type allowance struct {
 	connections atomic.Int32
 	requests    *rate.Limiter
@@ -50,7 +52,8 @@ type methodAllowance struct {
 	parallel *semaphore.Weighted
 }
 
-// allowanceOf returns the allowance of a node. An allowance outlasts the connections, so that dialing gains nothing.
+// allowanceOf returns the allowance of a node. An allowance outlasts the connections, so that reconnecting does not
+// reset the limits.
 func (n *Node) allowanceOf(id string) *allowance {
 	a, ok := n.allowances.Load(id)
 	if !ok {
@@ -72,7 +75,7 @@ func (a *allowance) of(m Method, r *Rule) *methodAllowance {
 	return found.(*methodAllowance)
 }
 
-// wait waits until a frame of a size is due.
+// wait blocks until the rate limit allows a frame of the given size.
 func (a *methodAllowance) wait(ctx context.Context, size int) error {
 	return a.rate.WaitN(ctx, min(1+size/callBytes, a.rate.Burst()))
 }
@@ -96,7 +99,7 @@ func (n *Node) readRequest(c *Conn, multiplexed bool) (m Method, request []byte,
 	return m, request, done, err
 }
 
-// reserve waits until a restricted node may send a request of a size.
+// reserve waits until a restricted node's limits admit a request of the given size. release returns the reserved bytes.
 func (n *Node) reserve(c *Conn, m Method, size int, multiplexed bool) (release func(), err error) {
 	limit := callBytes
 	if r := n.rules[m].Load(); r != nil {
@@ -138,13 +141,14 @@ func (n *Node) serveRestricted(c *Conn, m Method, request []byte) ([]byte, error
 		defer func() { c.limit, c.pace = MaxFrame, nil }()
 	}
 	response, err := (*n.handlers[m].Load())(n.life, c, request)
-	if len(response) >= callBytes { // the next calls wait
+	if len(response) >= callBytes { // charge a large response to the following calls
 		a.rate.ReserveN(time.Now(), min(len(response)/callBytes, a.rate.Burst()))
 	}
 	return response, err
 }
 
-// endTurn ends a call after its response has been sent. So a node that reads no responses cannot make them pile up.
+// endTurn releases the call's concurrency slot. It is called only after the response is sent, so that a node that reads
+// no responses cannot make them pile up.
 func (c *Conn) endTurn() {
 	if c.turn != nil {
 		c.turn.Release(1)
@@ -161,7 +165,7 @@ func (c *Conn) respond(kind byte, response []byte) error {
 	return c.write(kind, response)
 }
 
-// begin waits for the turn of a call.
+// begin waits for the rate limit and acquires a concurrency slot.
 func (a *methodAllowance) begin(ctx context.Context, r *Rule, size int) error {
 	if size < callBytes && a.parallel.TryAcquire(1) { // the usual case needs no timer
 		if a.rate.Allow() {

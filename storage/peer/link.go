@@ -20,13 +20,13 @@ const (
 	// idleTimeout is how long an unused connection is kept. Each connection takes a goroutine and buffers at the other
 	// end.
 	idleTimeout = 30 * time.Second
-	// maxDials is the number of connections to a node that are dialed at a time. When a node returns, all groups call
-	// it at once. A handshake for each call would make calls time out on a busy machine, and a timeout closes the
+	// maxDials is the number of connections to a node that are dialed at a time. When a node returns, all Raft groups
+	// call it at once. A handshake for each call would make calls time out on a busy machine, and a timeout closes the
 	// connection again.
 	maxDials = 4
 )
 
-// link holds the connections to one node.
+// link manages the connection pool for one remote node, and tracks whether that node is reachable.
 type link struct {
 	n           *Node
 	id, address string
@@ -42,8 +42,8 @@ type link struct {
 
 	session atomic.Pointer[session]
 	heard   atomic.Int64  // Node.uptime of the last multiplexed response
-	suspect chan struct{} // signals that the session has failed
-	backoff time.Duration // between dials; only for watch
+	suspect chan struct{} // signals that the multiplexed session has failed
+	backoff time.Duration // delay between redials; used only by the watch goroutine
 
 	mu       sync.Mutex
 	declined time.Time // when the node last declined to multiplex
@@ -68,7 +68,9 @@ func (n *Node) idleLink(id, address string) *link {
 	return l
 }
 
-// watch pings the node until the link ends.
+// watch monitors the node until the link is closed, following its [Pings] policy. By default it pings periodically.
+// With WhileUsed, or for an on-demand node, it stops pinging while the link is idle and the node is up. AfterSilence
+// and Tolerantly are handled by watchQuietly. A failed ping closes all connections.
 func (l *link) watch() {
 	defer l.closeAll()
 	for lastUse := time.Now(); l.life.Err() == nil; {
@@ -100,7 +102,8 @@ func (l *link) watch() {
 	}
 }
 
-// record takes the result of a ping.
+// record marks the node as up or down according to a ping's result. It also notes if the response says that this node
+// was removed from the cluster.
 func (l *link) record(err error) {
 	switch was := l.down.Swap(err != nil); {
 	case l.life.Err() != nil:
@@ -184,6 +187,8 @@ func (l *link) open(ctx context.Context, m Method, request []byte) (*Conn, error
 	return c, nil
 }
 
+// acquire returns an idle connection if there is one. Otherwise it dials, but takes a connection that another caller
+// releases if that comes first.
 func (l *link) acquire(ctx context.Context) (*Conn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

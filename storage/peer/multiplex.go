@@ -178,7 +178,7 @@ func (s *session) take(number uint32) chan result {
 }
 
 func (s *session) failCalls(err error) {
-	if errors.Is(err, context.Canceled) { // which would look like the end of the caller's context
+	if errors.Is(err, context.Canceled) { // context.Canceled would look as if the caller had canceled
 		err = net.ErrClosed
 	}
 	s.mu.Lock()
@@ -228,7 +228,7 @@ func (s *session) submit(ctx context.Context, b *frameBuffer, failed <-chan resu
 		}
 		select {
 		case <-s.slots:
-		default: // taken by a response to no request
+		default: // an unsolicited response has already freed the slot
 		}
 	case r = <-failed:
 	case <-ctx.Done():
@@ -236,7 +236,7 @@ func (s *session) submit(ctx context.Context, b *frameBuffer, failed <-chan resu
 	return cmp.Or(r.err, ctx.Err(), ErrMalformed)
 }
 
-// numbered returns a frame of a multiplexed connection.
+// numbered encodes a frame for a multiplexed connection, with the call number after the payload.
 func numbered(buffers *sync.Pool, kind byte, number uint32, payload []byte) *frameBuffer {
 	b := getBuffer(buffers)
 	b.plain = append(slices.Grow(b.plain[:0], headerLen+len(payload)+numberLen), kind)

@@ -5,16 +5,16 @@
 //   - Both ends prove who they are, as [Trust] describes, and a call reaches only the node that it names. Without that
 //     proof a client can only call [Join], once per connection.
 //   - Clients without that proof cannot keep a node from connecting, unless they flood from that node's address.
-//   - A restricted node can call only the methods that have a [Rule]. Its connections, calls and bytes are limited, and
-//     it waits for no other node's calls unless its request is large.
+//   - A restricted node (a compute-only node without the master key) can call only the methods that have a [Rule]. Its
+//     connections, calls and bytes are limited, and it waits for no other node's calls unless its request is large.
 //   - A call is sent at most once. After [ErrUnreachable] it was not sent; after any other error it may have been.
 //   - No call waits long for an unreachable node: when a node responds to no ping for Config.Timeout, the calls to it
 //     end, and new calls fail at once until the node responds again. [Pings] has the exceptions.
 //
 // # Dependencies
 //
-// The package does not know what calls mean, or who the nodes are until [Node.SetNodes] and [Node.SetTrust] say
-// so.
+// Call payloads are opaque to this package. The caller supplies the membership through [Node.SetNodes] and
+// [Node.SetTrust].
 package peer
 
 import (
@@ -83,7 +83,7 @@ type Handler func(ctx context.Context, c *Conn, request []byte) ([]byte, error)
 // Config configures a Node.
 type Config struct {
 	ID           string
-	Key          Key      // zero represents a new key, which no roster lists
+	Key          Key      // if zero, a new key is generated, which no other node knows
 	Endorsements [][]byte // see Node.Endorse
 	Secret       []byte   // secret of the cluster; may be nil if all nodes have keys
 	Trust        Trust    // until SetTrust is called
@@ -176,7 +176,7 @@ func (n *Node) Removed() bool { return n.selfRemoved.Load() }
 func (n *Node) Handle(m Method, h Handler) { n.handlers[m].Store(&h) }
 
 // HandleRestricted is like Handle, for a method that restricted nodes may call too, within a rule. The handler must not
-// give them a secret or a right that SECURITY.md does not list.
+// give them a secret or a permission that SECURITY.md does not list.
 func (n *Node) HandleRestricted(m Method, r Rule, h Handler) {
 	n.rules[m].Store(&r)
 	n.Handle(m, h)
@@ -202,8 +202,8 @@ func (n *Node) SetNodes(addresses map[string]string, removed []string) {
 	}
 }
 
-// SetPings describes which nodes are not pinged often. It must be called before SetNodes adds those nodes, and it
-// retains the map.
+// SetPings sets the ping policy by node ID; the default is Often. It must be called before SetNodes adds those nodes,
+// and it retains the map.
 func (n *Node) SetPings(by map[string]Pings) {
 	before := n.pings.Swap(&by)
 	n.mu.RLock()
@@ -297,7 +297,8 @@ func (n *Node) accept() {
 	}
 }
 
-// serve serves the calls of one connection. It calls known when the connection is no longer pending.
+// serve serves the calls of one connection. It calls known once the connection is authenticated or closed; see
+// addPending.
 func (n *Node) serve(raw net.Conn, known func()) {
 	defer known()
 	defer raw.Close()
@@ -346,6 +347,7 @@ func (n *Node) serve(raw net.Conn, known func()) {
 	}
 }
 
+// response checks that the caller may use method m, and runs its handler.
 func (n *Node) response(c *Conn, m Method, request []byte) ([]byte, error) {
 	switch v := c.verdict.Load(); {
 	case v != nil && v.refusal == ErrRemoved:

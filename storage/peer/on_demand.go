@@ -35,7 +35,8 @@ func (n *Node) use(ctx context.Context, id string) (*link, error) {
 	return l, nil
 }
 
-// addressOnDemand returns "" unless a node is dialed on demand.
+// addressOnDemand returns the address of a node that is dialed on demand (see Trusted.OnDemand), or "" for any other
+// node.
 func (n *Node) addressOnDemand(id string) string {
 	if known := n.trust.Load().Nodes[id]; known.OnDemand && !known.Removed {
 		return known.Address
@@ -56,7 +57,8 @@ func (n *Node) linkOnDemand(id string) *link {
 	return n.links[id]
 }
 
-// retire ends the session, and also the link if the node is dialed on demand, unless a call has begun.
+// retire closes an unused link's multiplexed session, and removes the link too if the node is dialed on demand. It does
+// nothing if a call has begun.
 func (l *link) retire() {
 	l.n.mu.Lock()
 	defer l.n.mu.Unlock()

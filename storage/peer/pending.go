@@ -13,13 +13,13 @@ import (
 // Limits for connections that have not proved to come from a node of the cluster.
 const (
 	maxPendingOfStrangers  = 256
-	maxPendingOfNodes      = 1024         // from the addresses of nodes, besides one for each node
-	usualPending           = 2 * maxDials // from one source; up to here, sources count as having equally many
+	maxPendingOfNodes      = 1024         // for known node addresses; one more is allowed per node
+	usualPending           = 2 * maxDials // for eviction, sources with up to this many connections count as equal
 	unauthenticatedTimeout = 30 * time.Second
 	unauthenticatedFrame   = 64 << 10
 )
 
-// crowd is the number of handshakes at a time from which [Node.Crowded] is true.
+// crowd is the number of concurrent handshakes at which [Node.Crowded] becomes true.
 const crowd = 64
 
 // pending holds connections that have not proved to come from a node. When it is full, a new connection displaces the

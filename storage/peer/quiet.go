@@ -16,7 +16,7 @@ import (
 // Thousands of nodes may call one server. Their calls stand in for pings in both directions, and they keep their
 // connections while that server is slow, because new handshakes would make it slower still.
 
-// tolerance multiplies the timeout of pings for the frequency Tolerantly.
+// tolerance multiplies the ping timeout under the Tolerantly policy.
 const tolerance = 4
 
 var errNoResponse = errors.New("peer: the node does not respond")
@@ -55,7 +55,8 @@ func (l *link) watchQuietly(pings Pings) {
 	}
 }
 
-// awaitSilence waits for some time, and reports whether a ping is due then.
+// awaitSilence waits until the node could have been silent for 1.5 times Config.Timeout, or until the session fails. It
+// reports whether a ping is due.
 func (l *link) awaitSilence() bool {
 	limit := l.n.cfg.Timeout * 3 / 2
 	if !l.inUse() {
@@ -118,14 +119,15 @@ func (n *Node) AwaitUp(ctx context.Context, ids ...string) {
 
 func (n *Node) wakeWaiters() { close(*n.changed.Swap(new(make(chan struct{})))) }
 
-// Calling reports whether a node has a multiplexed connection to this node, and has recently made a call on it. A node
-// that waits for a response, and pings AfterSilence, always has.
+// Calling reports whether a node has a multiplexed connection to this node, and has recently made a call on it. This
+// holds for any live node that is waiting for a response under the AfterSilence policy, because its pings count as
+// calls.
 func (n *Node) Calling(id string) bool {
 	c, ok := n.callers.Load(id)
 	return ok && n.uptime()-c.(*Conn).called.Load() < int64(2*n.cfg.Timeout)
 }
 
-// SetSilent describes which of the nodes that are dialed on demand do not respond. It retains the sorted ids.
+// SetSilent sets the on-demand nodes that are known not to respond. ids must be sorted, and is retained.
 func (n *Node) SetSilent(ids []string) { n.silent.Store(&ids) }
 
 // Silent returns the argument of the last SetSilent.

@@ -11,16 +11,18 @@ import (
 // Trust says who belongs to the cluster. With the zero value, everybody who knows the cluster secret does.
 //
 // A node that was unreachable does not know the nodes that have joined meanwhile, and may need one of them to catch up.
-// So a node that is not listed is accepted if a listed node has endorsed it, directly or through other nodes that are
-// not listed. An endorsement counts only if the endorser has the metadata store and was not removed.
+// So a node that is not listed is accepted if a listed node has endorsed it (signed a certificate for it), directly or
+// through other nodes that are not listed. An endorsement counts only if the endorser has the metadata store and was
+// not removed.
 type Trust struct {
 	Nodes map[string]Trusted // keyed by id
 	// KeysOnly indicates that the cluster secret admits no node, except a listed node without a key.
 	KeysOnly bool
-	// Partial indicates that restricted nodes may be missing, also removed ones. So an endorsement admits no such node.
+	// Partial means that Nodes may omit restricted nodes, including removed ones. An endorsement alone then does not
+	// admit a restricted node.
 	Partial bool
 
-	sources map[netip.Addr]bool // from which the nodes dial
+	sources map[netip.Addr]bool // IP addresses from which the nodes dial
 }
 
 // Trusted is what a node knows about another node.
@@ -51,7 +53,8 @@ type verdict struct {
 	refusal    error
 }
 
-// examine decides about the owner of the first certificate. TLS has proved that the owner has the private key.
+// examine decides whether to accept the owner of the first certificate, and whether it is restricted. TLS has proved
+// that the owner has the private key.
 func (t *Trust) examine(certs []*x509.Certificate, authority ed25519.PublicKey) verdict {
 	leaf := certs[0]
 	switch known, listed := t.Nodes[leaf.Subject.CommonName]; {
@@ -75,7 +78,8 @@ func (t *Trust) examine(certs []*x509.Certificate, authority ed25519.PublicKey) 
 	return v
 }
 
-// examineEndorsements decides about a node that is not listed. Each endorsement is signed with the key in the next.
+// examineEndorsements accepts an unlisted node if its endorsement chain leads to a listed storage node. Each
+// endorsement is signed with the key in the next.
 func (t *Trust) examineEndorsements(leaf *x509.Certificate, chain []*x509.Certificate) verdict {
 	refused := verdict{refusal: ErrRemoved}
 	if len(chain) == 0 || chain[0].Subject.CommonName != leaf.Subject.CommonName || keyOf(leaf) == nil ||
@@ -100,8 +104,8 @@ func (t *Trust) examineEndorsements(leaf *x509.Certificate, chain []*x509.Certif
 	return verdict{refusal: errForeign} // the endorsements that were cut off might have led to a listed node
 }
 
-// SetTrust describes who belongs to the cluster, and retains the map. Connections that were made before are examined
-// again: a node that is refused now can begin no call, and its running calls end within Config.Timeout.
+// SetTrust sets who belongs to the cluster, and retains the map. Connections that were made before are examined again:
+// a node that is refused now can begin no call, and its running calls end within Config.Timeout.
 func (n *Node) SetTrust(t Trust) {
 	t.sources = sourcesOf(t.Nodes)
 	n.trusting.Lock()
@@ -122,7 +126,7 @@ func (n *Node) SetTrust(t Trust) {
 	}
 }
 
-// examine decides about the other end of c. If the other end is accepted, SetTrust examines it again until forget is
+// examine authenticates the other end of c. If the other end is accepted, SetTrust examines it again until forget is
 // called.
 func (n *Node) examine(c *Conn, certs []*x509.Certificate) error {
 	for {
@@ -144,7 +148,7 @@ func (n *Node) examine(c *Conn, certs []*x509.Certificate) error {
 	}
 }
 
-// examineCaller is like examine, but has a node that is not listed resolved.
+// examineCaller is like examine, but if the node is unlisted, it calls the resolver and tries again.
 func (n *Node) examineCaller(c *Conn, certs []*x509.Certificate) error {
 	if err := n.examine(c, certs); err != errUnlisted {
 		return err

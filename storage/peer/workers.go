@@ -23,7 +23,7 @@ type idleWorker struct {
 	since time.Time
 }
 
-// run calls f in another goroutine, with a Conn that belongs to that goroutine and has no connection.
+// run calls f in another goroutine, with that goroutine's own detachedConn.
 func (w *workers) run(tasks *sync.WaitGroup, f func(*Conn)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

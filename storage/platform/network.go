@@ -16,7 +16,7 @@ type VirtualNetwork interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Listen is like that of [net.ListenConfig].
+// Listen is like [net.ListenConfig.Listen].
 func (n Network) Listen(ctx context.Context, network, address string) (net.Listener, error) {
 	if n.Virtual != nil {
 		return n.Virtual.Listen(ctx, network, address)
@@ -24,7 +24,7 @@ func (n Network) Listen(ctx context.Context, network, address string) (net.Liste
 	return new(net.ListenConfig).Listen(ctx, network, address)
 }
 
-// DialContext is like that of [net.Dialer].
+// DialContext is like [net.Dialer.DialContext].
 func (n Network) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	if n.Virtual != nil {
 		return n.Virtual.DialContext(ctx, network, address)

@@ -14,7 +14,7 @@ import (
 // Linux is false: the binary runs only ephemeral servers and clients.
 const Linux = false
 
-// What replaces the constants of Linux. The kernel refuses the number -1.
+// Substitutes for the Linux constants. An unsupported option is -1, which the kernel rejects.
 const (
 	ClockBoottime  = unix.CLOCK_MONOTONIC // which on macOS continues during sleep
 	TCPUserTimeout = -1
@@ -32,16 +32,16 @@ func DropCache(*os.File) {}
 // SyncData makes a file durable. On macOS, Go uses F_FULLFSYNC.
 func SyncData(f *os.File) error { return f.Sync() }
 
-// PunchHole fails.
+// PunchHole returns errors.ErrUnsupported.
 func PunchHole(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
-// Birth knows no time.
+// Birth always reports that the file's creation time is unknown.
 func Birth(string) (_ time.Time, known bool) { return time.Time{}, false }
 
 // Memory returns 0, for an unknown size.
 func Memory() int64 { return 0 }
 
-// PeerUser fails.
+// PeerUser returns errors.ErrUnsupported.
 func PeerUser(*net.UnixConn) (uint32, error) { return 0, errors.ErrUnsupported }
 
 // YieldToOthers asks for the lowest priority for CPUs.

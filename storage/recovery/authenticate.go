@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// The signatures of a manifest. A backup with sealed keys has both, so that a master key that has leaked cannot forge
-// a backup that the passphrase accepts.
+// The names of a manifest's signatures. A backup with sealed (passphrase-encrypted) keys has both, so that a master key
+// that has leaked cannot forge a backup that the passphrase accepts.
 const (
 	// byMasterKey is made with the newest key in node.key.
 	byMasterKey = "masterKey"
@@ -22,14 +22,14 @@ const (
 )
 
 var (
-	// ErrUnsigned means that the secret that was given does not sign the backup. Either a program without signatures
-	// has written the backup, or somebody has removed the signature; the backup itself cannot tell which.
+	// ErrUnsigned means that the backup has no signature for the given secret. Either a release that did not sign
+	// backups has written the backup, or somebody has removed the signature; the backup itself cannot tell which.
 	ErrUnsigned = errors.New("the backup is not signed")
 	// ErrForged means that the backup was changed after it was signed.
 	ErrForged = fmt.Errorf("%w: its signature is wrong or was removed, so it has been tampered with", backup.ErrDamaged)
 )
 
-// Secrets are what the operator has to open and to authenticate a backup.
+// Secrets are the credentials that the operator supplies to decrypt and authenticate a backup.
 type Secrets struct {
 	Passphrase string // for sealed keys
 	NodeKey    []byte // content of node.key; it replaces the passphrase
@@ -45,8 +45,9 @@ func Authenticate(ctx context.Context, repo *backup.Repository, m *backup.Manife
 	return err
 }
 
-// openKeys returns the key files of a backup, which are none if the secrets do not open them. It returns them also
-// with ErrUnsigned. The secret decides which signature is needed, because a forger chooses all that the manifest says.
+// openKeys authenticates a backup and returns its key files, or none if the secrets cannot decrypt them. The files are
+// returned even with ErrUnsigned. The required signature depends on the secret given, not on the manifest, which a
+// forger controls.
 func openKeys(ctx context.Context, repo *backup.Repository, m *backup.Manifest, s Secrets) (map[string][]byte, error) {
 	if s.NodeKey != nil {
 		key, err := keyOfBackup(m, s.NodeKey)
@@ -90,7 +91,7 @@ func checkSignature(m *backup.Manifest, name string, secret []byte, wasSigned bo
 	return fmt.Errorf("%w: %s", ErrUnsigned, m.ID())
 }
 
-// keyOfBackup returns the key in the content of a node.key that was the newest when the backup was made.
+// keyOfBackup finds, in the contents of a node.key file, the master key that was current when the backup was made.
 func keyOfBackup(m *backup.Manifest, file []byte) ([]byte, error) {
 	all, _ := datadir.ParseMasterKeys(file) // a file that is not a node.key has no key
 	at := slices.IndexFunc(all, func(key []byte) bool { return checkOf(key) == m.Keys.Check })

@@ -24,13 +24,13 @@ type Options struct {
 	DataDir    string // the first data directory
 	Keys       string // backup.KeysSealed, KeysNone or KeysClear
 	Passphrase string // for sealed keys
-	// NewPassphrase allows a passphrase that differs from that of the server's earlier backups in the same place.
+	// NewPassphrase allows a passphrase that differs from that of the server's earlier backups at the same destination.
 	NewPassphrase bool
 	Scheduled     bool // see backup.Manifest
 
 	Rate    int64 // maximum number of bytes read per second; 0 means no limit
 	Log     *slog.Logger
-	Network platform.Network // to the devices of other nodes
+	Network platform.Network // used to reach the devices of other nodes
 
 	Program string // version of the binary, for the manifest
 	// References calls visit for every blob that a row in a view of an index shard refers to. name identifies the

@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// MadeWith reports whether a backup is signed with one of the versions of a master key, and so is of that server or
-// its cluster.
+// MadeWith reports whether a backup is signed with one of the versions of a master key, and so comes from that server
+// or its cluster.
 func MadeWith(m *backup.Manifest, masterKeys [][]byte) bool {
 	return slices.ContainsFunc(masterKeys, func(key []byte) bool { return m.SignedBy(byMasterKey, key) })
 }
@@ -53,7 +53,8 @@ func Browse(
 	return errors.Join(err, store.Close())
 }
 
-// checkSpace keeps the copy from filling the disk of a running server.
+// checkSpace returns an error unless dir has room for the copy plus a 50% margin, so that browsing cannot fill a
+// running server's disk.
 func checkSpace(dir string, m *backup.Manifest) error {
 	var disk syscall.Statfs_t
 	if err := syscall.Statfs(dir, &disk); err != nil {

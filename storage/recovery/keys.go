@@ -30,7 +30,7 @@ func checkOf(key []byte) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// readKeys reads the other secrets of a data directory.
+// readKeys returns the contents of a data directory's keyFiles by name. node.key is built from masterKeys.
 func readKeys(secrets datadir.Secrets, dataDir string, masterKeys [][]byte) (map[string][]byte, error) {
 	keys := map[string][]byte{nodeKey: datadir.FormatMasterKeys(masterKeys)}
 	for _, name := range keyFiles[1:] {

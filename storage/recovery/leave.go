@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// LeaveReport describes what the server has after LeaveCluster.
+// LeaveReport is the result of LeaveCluster.
 type LeaveReport struct {
 	Devices []string      // directories of the devices that were taken from other nodes
 	Lost    []ring.Device // devices that were given up
@@ -31,7 +31,7 @@ type LeaveReport struct {
 	Damaged bool // no node had an intact store, so the metadata store must be repaired before the server starts
 }
 
-// leaving is one call of LeaveCluster.
+// leaving holds the state of one LeaveCluster call.
 type leaving struct {
 	log     *slog.Logger
 	dir     *datadir.Dir
@@ -64,7 +64,7 @@ func LeaveCluster(
 			return l.report, err
 		}
 	}
-	for _, dir := range l.others { // a survivor's records may come from a rotation that this node has missed
+	for _, dir := range l.others { // a survivor's records may come from a master key rotation that this node has missed
 		if _, err := l.dir.MergeMasterKeys(dir.Path()); err != nil {
 			return l.report, err
 		}
@@ -95,7 +95,8 @@ func LeaveCluster(
 	return l.report, os.RemoveAll(l.dir.ReplayedLog())
 }
 
-// openNode opens a directory of a storage node, and those of named that belong to the same node.
+// openNode opens the storage node directory at path, together with any directories in named that belong to the same
+// node.
 func openNode(path string, named []string) (*datadir.Dir, error) {
 	dir, err := datadir.OpenExisting(path, named...)
 	switch {
@@ -207,7 +208,8 @@ func (l *leaving) salvage(ctx context.Context) error {
 	}
 	whole, err := l.merge(ctx, states, logs)
 	if _, aside := os.Stat(l.dir.DamagedStore()); err == nil && !whole && aside == nil {
-		l.report.Damaged = true // but the damaged store has most rows of the shards that no node has intact
+		// Fall back to the damaged store, which has most rows of the shards that no node has intact.
+		l.report.Damaged = true
 		if err = l.dir.RestoreDamagedStore(); err == nil {
 			_, err = l.merge(ctx, states, logs)
 		}
@@ -253,8 +255,8 @@ func (l *leaving) merge(ctx context.Context, states, logs []string) (whole bool,
 	return true, err
 }
 
-// pathOf returns the directory of a device among those that were named; "" if there is none. The further devices of a
-// survivor are also looked for where that node had them.
+// pathOf returns the directory of a device among those that were named; "" if there is none. A survivor's other devices
+// are also looked for at the paths recorded in the ring.
 func (l *leaving) pathOf(d ring.Device) string {
 	is := func(have datadir.Device) bool {
 		return blobref.DeviceID(have.ID) == d.ID && (have.Region == d.Node || have.Region == l.dir.ID())
@@ -282,7 +284,8 @@ func (l *leaving) takeDevices(ctx context.Context, state *local.Store) error {
 		return err
 	}
 	defer m.Close()
-	if own, err := datadir.ReadDevice(l.dir.Path()); err == nil { // a survivor may be where this directory was
+	// Update our own path too, since a survivor's directory may now be at the old one.
+	if own, err := datadir.ReadDevice(l.dir.Path()); err == nil {
 		path, _ := filepath.Abs(l.dir.Path()) // the directory is open
 		l.devices[path] = own
 	}

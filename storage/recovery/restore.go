@@ -108,7 +108,7 @@ func restoreDevices(
 		return fmt.Errorf("cannot open the restored metadata store: %w", err)
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	// The original may have begun to prepare a database, and may use that database by now.
+	// The original server may have started migrating to an external index database, and may be using it by now.
 	if err := errors.Join(index.Forget(ctx, store), removeOthers(ctx, store, region)); err != nil {
 		return err
 	}

@@ -65,10 +65,11 @@ var ErrTooManySnapshots = errors.New("too many snapshots are being read already"
 type Snapshotter struct {
 	Store *index.Store
 	Pool  *blobpool.Pool
-	Dir   func() string // for the metadata store's part of the snapshots, on the same file system as the metadata store
+	Dir   func() string // returns the directory for metadata snapshots, on the same file system as the metadata store
 	// SyncKeys makes node.key have every version of the master key that the metadata store has used so far.
 	SyncKeys func(context.Context) ([][]byte, error)
-	// FoldShards adapts the control shard of a store that has got the rows of each external shard s in fold(s).
+	// FoldShards updates store's control shard after the rows of each external shard s were copied to the embedded
+	// shard fold(s).
 	FoldShards func(ctx context.Context, store kv.Store, fold func(kv.Shard) kv.Shard) error
 
 	inUse atomic.Int32
@@ -193,7 +194,7 @@ func takeEmbedded(
 		if err := checkpoint(ctx, store, dir); err != nil {
 			return err
 		}
-		// afterwards, because a move may begin at any time
+		// Check after the checkpoint, because a migration to an external index may begin at any time.
 		if is, err := index.Embedded(ctx, store); is || err != nil {
 			return err
 		}

@@ -13,7 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 )
 
-// AuditResult is the result of an audit.
+// AuditResult is the result of an audit: a scrub that reads every replica on this node's devices and verifies its
+// checksums.
 type AuditResult struct {
 	Blobs        int64 // replicas read
 	Bytes        int64
@@ -31,7 +32,7 @@ func (r *Repairer) AuditOnce(ctx context.Context) (AuditResult, error) {
 	return r.audit(ctx, true)
 }
 
-// auditDue is the worker.
+// auditDue is the background worker's round. It scrubs the devices that are due, or all of them after WakeAudit.
 func (r *Repairer) auditDue(ctx context.Context) error {
 	return r.passes.audit.background(ctx, func(ctx context.Context) error {
 		_, err := r.audit(ctx, r.auditWanted.Swap(false))
@@ -81,9 +82,9 @@ func (r *Repairer) audit(ctx context.Context, all bool) (sum AuditResult, _ erro
 	return sum, nil
 }
 
-// auditInterval returns the age at which a device is walked in this round. Devices end their walks at different times.
-// If one begins a walk, those that are half due join it: otherwise they would alternate forever, and no round could
-// show that nothing is lost.
+// auditInterval returns how old a device's last scrub must be for it to be scrubbed in this round. Devices finish at
+// different times, so when one starts a scrub, those that are at least halfway to due join it. Otherwise they would
+// alternate forever, and no round could show that nothing is lost.
 func (r *Repairer) auditInterval() time.Duration {
 	var begins atomic.Bool
 	_ = r.onEachDevice(func(dev blobpool.Local) error { // returns no errors
@@ -141,7 +142,8 @@ func (r *Repairer) auditBlob(ctx context.Context, dev blobpool.Local, in blob.In
 		res.Corrupt++
 		changed, err := r.repairDamage(ctx, damageOf(ref, id, bad))
 		switch {
-		case err == nil && (changed || !r.givenUp(unrepairableKey{ref.ID, id})): // perhaps after the report of a read
+		case err == nil && (changed || !r.givenUp(unrepairableKey{ref.ID, id})):
+			// It may have been repaired already, after a read reported it.
 			res.Repaired++
 		case ctx.Err() != nil:
 			return ctx.Err()

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Entry is a collector entry: a committed deletion of blobs.
+// Entry is an entry in the garbage collection queue: a committed deletion of blobs.
 type Entry struct {
 	Key  []byte // identifies the entry for its Source
 	Refs []blobref.Ref
@@ -33,8 +33,8 @@ type Source interface {
 	Queued(ctx context.Context, fn func(blobref.Ref)) error
 }
 
-// Liveness reports whether the record that a back reference names refers to the blob. It must see all commits. An error
-// means that this is unknown.
+// Liveness checks whether a blob is still used by its owner, the metadata record named in its back reference. It must
+// see all commits. An error means that this is unknown.
 type Liveness interface {
 	// Live reports false only if the blob may be deleted. That may take several calls, some time apart.
 	Live(ctx context.Context, owner blobref.BackRef, ref blobref.Ref) (bool, error)
@@ -102,7 +102,7 @@ func (r *Repairer) collectWithBackoff() func(context.Context) error {
 		}
 		res, err := r.CollectOnce(ctx, time.Now())
 		if errors.Is(err, kv.ErrUnavailable) {
-			return nil // no fault of the repair; the status reports the lost majority or database
+			return nil // not a repair failure; the status already reports the lost quorum or database
 		}
 		if err == nil && res.Entries == 0 && res.Postponed > 0 {
 			rest, pause = pause, min(2*pause, most)
@@ -153,15 +153,16 @@ type OrphanResult struct {
 }
 
 // CollectOrphansOnce checks all blobs that are older than the grace period, and deletes those that nothing refers to.
-// It deletes nothing before it has checked all, because the number of orphans decides: see orphans.go. The error is
-// ErrDoubt while Config.Doubt returns one.
+// It deletes nothing before it has checked all, because a suspiciously large number of orphans is held for the operator
+// instead: see orphans.go. It returns ErrDoubt while Config.Doubt returns an error.
 func (r *Repairer) CollectOrphansOnce(ctx context.Context, now time.Time) (OrphanResult, error) {
 	r.passes.orphan.Lock()
 	defer r.passes.orphan.Unlock()
 	return r.collectOrphans(ctx, now, false)
 }
 
-// collectOrphansIfDue is the worker. It searches all devices together, because their sum decides.
+// collectOrphansIfDue is the background worker's round. If any device is due, it searches all of them, because the
+// total orphan count determines whether deletion is safe.
 func (r *Repairer) collectOrphansIfDue(ctx context.Context) error {
 	return r.passes.orphan.background(ctx, func(ctx context.Context) error {
 		var due atomic.Bool
@@ -202,8 +203,8 @@ func (r *Repairer) collectOrphans(ctx context.Context, now time.Time, resume boo
 	})
 }
 
-// asks reports whether a blob is to be checked on this device. Of the devices where the blob belongs, only the first
-// that has it checks it.
+// asks reports whether device id is responsible for a blob's orphan check. Among the blob's assigned devices, only the
+// first one that has it does the check.
 func (r *Repairer) asks(ctx context.Context, ref blobref.Ref, id blobref.DeviceID) bool {
 	for _, first := range blobpool.Placement(r.pool.Ring(), ref.Blob()) {
 		if first.Device == id {
@@ -213,7 +214,7 @@ func (r *Repairer) asks(ctx context.Context, ref blobref.Ref, id blobref.DeviceI
 		if !ok {
 			continue
 		}
-		found, _ := dev.Find(ctx, ref) // in doubt this device checks
+		found, _ := dev.Find(ctx, ref) // after an error, assume that the earlier device lacks it
 		release()
 		if len(found) > 0 {
 			return false

@@ -14,7 +14,8 @@ import (
 const (
 	// reclaimInterval is how often a device that is short of space gets back the space of deleted blobs.
 	reclaimInterval = time.Second
-	// The fractions of dead bytes from which a segment is compacted on such a device, and when the operator asks.
+	// The dead-byte fractions at which a segment is compacted: lowSpaceDead on a device that is short of space, and
+	// anyDead on the operator's request.
 	lowSpaceDead, anyDead = 0.1, 0.01
 )
 

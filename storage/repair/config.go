@@ -16,14 +16,15 @@ type Config struct {
 	ReplicateParallel int           // blobs copied concurrently, so that they share syncs
 
 	AuditInterval time.Duration
-	AuditRate     int64 // rate limit of each device; also of the search for orphans, for which a blob counts as 64 KiB
+	AuditRate     int64 // scrub rate limit per device; also limits the orphan search, where each blob counts as 64 KiB
 
 	CollectInterval time.Duration
 	CollectBatch    int // collector entries per request to the Source
 
 	OrphanInterval time.Duration
 	OrphanGrace    time.Duration // minimum age of orphans; the commit of a younger blob may still follow
-	// Doubt returns why the lack of a record proves nothing now. No orphan is removed meanwhile. Doubt may be nil.
+	// Doubt returns an error while a missing record cannot be trusted to mean that a blob is unused. No orphan is
+	// removed meanwhile. Doubt may be nil.
 	Doubt func() error
 	Node  string // id of this server
 

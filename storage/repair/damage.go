@@ -114,7 +114,8 @@ func (r *Repairer) replaceable(ctx context.Context, ref blobref.Ref, id blobref.
 			return nil
 		}
 	}
-	// Fragments that are damaged in different stripes still give the blob. Replicas hold it while they are replaced.
+	// Fragments that are damaged in different stripes can still reconstruct the blob. Write temporary full replicas to
+	// hold the data while the fragments are replaced.
 	if !ref.Fragment.IsZero() && have.Readable() {
 		to := blobpool.ReplicaPlacement(r.pool.Ring(), ref.Blob()).Without(have...)
 		if done, _ := r.pool.Rebuild(ctx, have, to); r.intact(ctx, done).Readable() { // the caller logs the damage

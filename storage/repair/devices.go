@@ -43,7 +43,7 @@ func (m *Manager) AddDevice(ctx context.Context, devices ...ring.Device) (id blo
 			}
 			return err
 		})
-		p.Forecast.Refusal = "" // the first forecast has decided
+		p.Forecast.Refusal = "" // the change was already approved by the first forecast
 		return p.Ring, p.Plan, err
 	})
 	return id, p.Forecast, errors.Join(failure, err)
@@ -209,8 +209,7 @@ func (m *Manager) Reopen(ctx context.Context, id blobref.DeviceID) error {
 }
 
 // Converged is called when all blobs are on the devices that a ring version assigns to them. If the ring needs further
-// steps, it makes the next one at once. It does not have to wait for the window in which a partition is not moved
-// again.
+// steps, it makes the next one at once. It need not wait out the usual minimum time between two moves of a partition.
 func (m *Manager) Converged(version uint64) {
 	m.mu.Lock()
 	rg := m.mu.ring
@@ -329,7 +328,7 @@ func (m *Manager) returnAbsent(ctx context.Context, _ time.Time) {
 	}
 }
 
-// giveBack activates a failed device with the partitions of which it has blobs.
+// giveBack reactivates a failed device, and reassigns to it the partitions whose blobs it still holds.
 func (c *census) giveBack(b *ring.Builder, id blobref.DeviceID) error {
 	var held []ring.Held
 	for g := range c.held[id] {

@@ -5,7 +5,8 @@
 // # Guarantees
 //
 //   - Moving blobs loses nothing. The replicator writes the replicas or fragments that the ring wants. It deletes
-//     others only after all of these are durable, and never below the write quorum. A conversion is such a move.
+//     others only after all of these are durable, and never below the write quorum. The same holds for a conversion
+//     between replicas and erasure codes.
 //   - Every node repairs its own partitions, the least redundant blobs first, and yields to clients. A partition is
 //     listed only if the digests of its devices differ or show work.
 //   - A device that was marked as failed because it did not respond becomes active again when it works. It keeps its

@@ -15,10 +15,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Forecast describes what is written until the blobs that exist now are where a ring wants them. Its sizes are
-// estimates, in bytes on the disks. The JSON names are those of the admin API.
+// Forecast estimates the data movement and disk usage needed to bring the existing blobs in line with a ring. Its sizes
+// are estimates, in bytes on the disks. The JSON names are those of the admin API.
 type Forecast struct {
-	Bytes   int64            `json:"bytes"` // bytes that are written, also because of earlier changes
+	Bytes   int64            `json:"bytes"` // bytes to be written, including those pending from earlier changes
 	Devices []DeviceForecast `json:"devices"`
 	Fits    bool             `json:"fits"`              // every device that grows has the space
 	Refusal string           `json:"refusal,omitempty"` // why the change is refused, and what to do
@@ -29,7 +29,7 @@ type DeviceForecast struct {
 	ID     blobref.DeviceID `json:"id"`
 	Now    int64            `json:"nowBytes"`
 	After  int64            `json:"afterBytes"`
-	Usable int64            `json:"usableBytes"` // without the tenth that a conversion leaves free; 0 if unknown
+	Usable int64            `json:"usableBytes"` // excludes the 10% that a conversion keeps free; 0 if unknown
 }
 
 // load returns the part of its usable space that a device fills afterwards, or 0 if the device does not grow.
@@ -55,11 +55,11 @@ const (
 	censusTimeout = 30 * time.Second
 )
 
-// census is what the devices hold.
+// census is an inventory of the blobs on all devices, built from their per-partition digests.
 type census struct {
 	held  map[blobref.DeviceID]blob.Digests // keyed by the devices that have responded
 	blobs blob.Digests                      // digests of each partition, small and large
-	codes map[blobref.Code]int64            // bytes of the large blobs in each form
+	codes map[blobref.Code]int64            // bytes of large blobs by erasure code; the zero code means replicas
 	usage []blobpool.DeviceUsage
 }
 
@@ -79,7 +79,7 @@ func (m *Manager) takeCensus(ctx context.Context, rg *ring.Ring) census {
 				return nil
 			}
 			defer release()
-			if !u.Works && u.Blob.Total > 0 { // otherwise this node may only have begun to ask the device
+			if !u.Works && u.Blob.Total > 0 { // Total is 0 until this node has first polled the device
 				return nil
 			}
 			digests, err := dev.Digests(ctx, rg.Version())
@@ -100,7 +100,8 @@ func (m *Manager) takeCensus(ctx context.Context, rg *ring.Ring) census {
 	return c
 }
 
-// count derives the blobs from their replicas and fragments, which may be spread over old and new places.
+// count estimates the number and size of distinct blobs from the digests of their replicas and fragments, which may be
+// spread over old and new locations.
 func (c *census) count(rg *ring.Ring) {
 	larger := func(a, b blob.Digest) blob.Digest {
 		return blob.Digest{Blobs: max(a.Blobs, b.Blobs), Bytes: max(a.Bytes, b.Bytes)}
@@ -138,7 +139,8 @@ func (c *census) hasLarge(rg *ring.Ring) bool {
 	})
 }
 
-// conversion reports whether large blobs have another form than a ring wants, and whether some grow by the conversion.
+// conversion reports whether some large blobs must be converted to rg's erasure code or to replicas, and whether any
+// would then take more space.
 func (c *census) conversion(rg *ring.Ring) (pending, grows bool) {
 	for code := range c.codes {
 		pending, grows = pending || code != rg.Code(), grows || expansion(rg, code) < expansion(rg, rg.Code())
@@ -150,7 +152,7 @@ func storedSize(g blob.Group, d blob.Digest) int64 {
 	return d.Bytes/int64(max(g.Fragment.Code.Data, 1)) + d.Blobs*blobOverhead
 }
 
-// forecast returns the forecast for a ring that has taken all its steps. spaceOf is for devices that are new.
+// forecast returns the forecast for a fully rebalanced ring. spaceOf returns the free space of a new device.
 func (c *census) forecast(rg *ring.Ring, spaceOf func(ring.Device) int64) (f Forecast) {
 	after := make(map[blobref.DeviceID]int64)
 	for g, d := range c.blobs {

@@ -27,8 +27,8 @@ var (
 	ErrNotEmpty = errors.New("repair: device is not empty")
 	// ErrBelowQuorum means that a drain would leave fewer devices that take data than a write needs.
 	ErrBelowQuorum = errors.New("too few devices would be left")
-	// ErrUnchanged is what the function of a change returns to say that the ring needs no change. The change then
-	// succeeds with an empty plan, and commits no ring.
+	// ErrUnchanged is returned by a change callback to signal that the ring needs no change. The change then succeeds
+	// with an empty plan, and commits no ring.
 	ErrUnchanged = errors.New("repair: the ring needs no change")
 	// ErrClosed means that the manager was closed.
 	ErrClosed = errors.New("repair: closed")
@@ -299,7 +299,7 @@ func (m *Manager) changeIf(
 	})
 }
 
-// commit stages and commits a change until no other change has come between.
+// commit stages and commits a change and retries if another change was committed concurrently.
 func (m *Manager) commit(
 	ctx context.Context, stage func(*kv.Batch) (*ring.Ring, *ring.Plan, error),
 ) (*ring.Plan, error) {

@@ -11,7 +11,8 @@ import (
 )
 
 // Garbage collection does not wait for a failed device, so a device that returns has blobs of deleted objects. To the
-// replicator they look like blobs that have lost their other replicas. Only their owner can tell the two apart.
+// replicator they look like blobs that have lost their other replicas. Only the owning metadata record can tell the two
+// apart.
 
 // dropObsolete examines a blob that lacks replicas or fragments. unused indicates that nothing refers to the blob now;
 // it is false if that is unknown. keep is false if the blob is obsolete, and must not be copied. Such a blob is deleted
@@ -31,8 +32,8 @@ func (ps *pass) dropObsolete(ctx context.Context, h holders, counts *PassResult)
 		return false, !errors.Is(err, blobpool.ErrNotFound)
 	}
 	if used, err := r.liveness.Referenced(ctx, owner, ref); used || err != nil {
-		if young { // the listing may have met the commits of the fragments
-			now, _ := r.pool.Locate(ctx, ref) // what was found is enough
+		if young { // the listing may have raced with the fragments' commits
+			now, _ := r.pool.Locate(ctx, ref) // a partial result is enough
 			return false, !now.Readable()
 		}
 		return false, true

@@ -23,14 +23,14 @@ import (
 // left only on a device that missed the deletion.
 const (
 	fewOrphans  = 16   // fewer blobs than this are never held
-	manyOrphans = 1000 // so many are always held
-	orphanShare = 10   // in between, they are held if one of so many checked blobs is such a blob
+	manyOrphans = 1000 // this many or more are always held
+	orphanShare = 10   // in between, they are held if they are at least 1/orphanShare of the checked blobs
 
 	maxCandidates = 1 << 17 // limits the memory of a search; further blobs wait for a later search
 )
 
-// HeldOrphansPrefix and Config.Node are the key of a row of the control shard that has the number of held blobs. With
-// the row, the hold outlasts a restart, and the growth of the metadata store that would make the blobs a small share.
+// HeldOrphansPrefix, followed by Config.Node, is the key of the control shard row that stores the number of held blobs.
+// The row keeps the hold in place across restarts, and even if the store grows until those blobs are a small fraction.
 const HeldOrphansPrefix = "repair.held."
 
 var (
@@ -78,7 +78,8 @@ func (s *orphanSearch) walk(ctx context.Context, dev blobpool.Local, p *blob.Pro
 		s.check(ctx, blobpool.Location{Device: dev.ID(), Ref: ref}, in.Owner, err)
 	}
 	return r.walk(ctx, dev, blob.OrphanSearch, p, func(in blob.Info) (int64, error) {
-		// A walk can take days, so only a date far beyond the present is that of a wrong clock.
+		// Skip recent blobs. A walk can take days, so only a creation time far in the future is attributed to a wrong
+		// clock.
 		young := now.Sub(in.Created) < r.cfg.OrphanGrace && in.Created.Sub(now)-time.Since(began) < r.cfg.OrphanGrace
 		if err := r.doubt(); err != nil || young || !r.asks(ctx, in.Ref, dev.ID()) {
 			return 0, err
@@ -93,8 +94,8 @@ func (s *orphanSearch) walk(ctx context.Context, dev blobpool.Local, p *blob.Pro
 	})
 }
 
-// check records a blob as a candidate if nothing refers to it, and reports whether something is known to do so. err is
-// the error of reading owner. If the header is damaged, another replica may still have the back reference.
+// check records a blob as a candidate if nothing refers to it, and reports whether the blob is known to be referenced.
+// err is the error of reading owner. If the header is damaged, another replica may still have the back reference.
 func (s *orphanSearch) check(ctx context.Context, at blobpool.Location, owner blobref.BackRef, err error) bool {
 	r, ref := s.r, at.Ref
 	if errors.Is(err, blob.ErrNotFound) {
@@ -124,7 +125,8 @@ func (s *orphanSearch) check(ctx context.Context, at blobpool.Location, owner bl
 	return used && err == nil
 }
 
-// deletedElsewhere reports whether all devices of a blob respond, and have less of it than any acknowledged write has.
+// deletedElsewhere reports whether a blob was evidently deleted: all its devices respond, and together they hold less
+// than a write quorum.
 func (r *Repairer) deletedElsewhere(ctx context.Context, ref blobref.Ref) bool {
 	for _, at := range blobpool.Placement(r.pool.Ring(), ref) {
 		_, release, ok := r.pool.Acquire(at.Device)
@@ -175,7 +177,8 @@ func (s *orphanSearch) finish(ctx context.Context) error {
 	return nil
 }
 
-// countBodies returns the number of blobs among the candidates whose deletion is not known.
+// countBodies counts the distinct writes (back references) among the candidates that are not known to be deleted. If
+// there are many candidates, it first drops those that garbage collection has queued or already removed.
 func (s *orphanSearch) countBodies(ctx context.Context) (int64, error) {
 	if len(s.candidates) >= fewOrphans && s.r.source != nil {
 		if err := s.r.source.Queued(ctx, func(ref blobref.Ref) { delete(s.candidates, ref.ID) }); err != nil {
@@ -220,7 +223,7 @@ func (s *orphanSearch) remove(ctx context.Context, c candidate) error {
 	return ctx.Err()
 }
 
-// LoadHeldOrphans reads the hold of an earlier start. Call it between Manager.Attach and Start.
+// LoadHeldOrphans restores the number of held orphans from before a restart. Call it between Manager.Attach and Start.
 func (r *Repairer) LoadHeldOrphans(ctx context.Context) error {
 	if r.store == nil {
 		return nil

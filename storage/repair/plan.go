@@ -12,9 +12,9 @@ import (
 
 // planner decides what to write and what to delete for a blob. It does no I/O.
 //
-// What it keeps of a blob depends only on the ring, and it deletes only what that kept set makes unnecessary. So nodes
-// with the same ring never delete what another node relies on, even if they disagree about which devices work. Nodes
-// with different rings are kept apart by blob.Device.Fence.
+// The set of replicas and fragments that it keeps depends only on the ring, and it deletes only what that kept set
+// makes unnecessary. So nodes with the same ring never delete what another node relies on, even if they disagree about
+// which devices work. Nodes with different rings are kept apart by blob.Device.Fence.
 type planner struct {
 	ring     *ring.Ring
 	writable map[blobref.DeviceID]bool
@@ -43,12 +43,13 @@ func crampedDevices(usage []blobpool.DeviceUsage) map[blobref.DeviceID]bool {
 
 func cramped(u blobpool.DeviceUsage) bool { return u.Blob.Free < u.Blob.Total/10 }
 
-// plan is the next step for a blob. There is a surplus only when there is nothing to write.
+// plan is the next step for a blob. write lists the replicas or fragments to create, and surplus those to delete.
+// Nothing is surplus until there is nothing left to write.
 type plan struct {
 	write, surplus blobpool.Locations
 	blocked        int // replicas and fragments that are missing or misplaced, and have to wait for a device
 
-	tolerates  int  // without the surplus; see blobpool.Locations.Tolerates
+	tolerates  int  // failure domains that can be lost once the surplus is deleted; see blobpool.Locations.Tolerates
 	short      bool // the blob has neither all replicas nor all fragments of a code
 	grows      bool // it is converted to a form that takes more space
 	needsSpace bool // its conversion waits for free space
@@ -56,8 +57,9 @@ type plan struct {
 
 func (p plan) idle() bool { return len(p.write)+len(p.surplus) == 0 }
 
-// replacements returns the locations of have that must be verified before the surplus is deleted: those that replace a
-// fragment, or of another form of the blob. They may have been on a failed device for a long time.
+// replacements returns the locations of have that must be verified before the surplus is deleted: those that duplicate
+// a surplus fragment, or use a different encoding than the surplus. They may have been on a failed device for a long
+// time.
 func (p plan) replacements(have blobpool.Locations) blobpool.Locations {
 	return have.Filter(func(l blobpool.Location) bool {
 		return !slices.Contains(p.surplus, l) && slices.ContainsFunc(p.surplus, func(s blobpool.Location) bool {
@@ -66,7 +68,8 @@ func (p plan) replacements(have blobpool.Locations) blobpool.Locations {
 	})
 }
 
-// Blobs that have their redundancy move to new space first, and only then are others converted to a larger form.
+// The two lowest priorities. Fully redundant blobs are moved first, and only then are blobs converted to an encoding
+// that takes more space.
 const (
 	movePriority = math.MaxInt - 1
 	lastPriority = math.MaxInt
@@ -93,7 +96,7 @@ func (pl planner) notFailed(l blobpool.Location) bool { return pl.device(l).Stat
 // leaving reports whether a location is on a working device that is to become empty.
 func (pl planner) leaving(l blobpool.Location) bool { return pl.notFailed(l) && !pl.device(l).Takes() }
 
-// plan returns the next step for a blob, of which have is not empty.
+// plan returns the next step for a blob, given its current locations. have must not be empty.
 func (pl planner) plan(have blobpool.Locations) plan {
 	rg, ref := pl.ring, have[0].Ref.Blob()
 	p := plan{tolerates: have.Tolerates(rg), short: !pl.complete(have)}
@@ -122,7 +125,7 @@ func (pl planner) plan(have blobpool.Locations) plan {
 		return expansion(rg, c) >= expansion(rg, p.write[0].Ref.Fragment.Code)
 	})
 	held := rg.Paused() && pl.complete(have.Filter(pl.notFailed))
-	// The restart of a node makes all blobs short, and must not fill the disks.
+	// A node restart makes all blobs look under-replicated, which must not let conversions fill the disks.
 	p.needsSpace = !held && p.grows && (!p.short || pl.outage) &&
 		slices.ContainsFunc(p.write, func(l blobpool.Location) bool { return pl.cramped[l.Device] })
 	if held || p.needsSpace {

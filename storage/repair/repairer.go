@@ -23,7 +23,7 @@ type Repairer struct {
 	source    Source
 	liveness  Liveness
 	counters  Counters
-	store     kv.Store                 // knows of other nodes and their version; nil until Manager.Attach
+	store     kv.Store                 // the metadata store; nil until Manager.Attach
 	converged func(ringVersion uint64) // Manager.Converged; nil until Manager.Attach
 
 	wakes, served atomic.Int64 // number of calls of Wake, and of calls before the last complete pass
@@ -85,7 +85,7 @@ func New(cfg Config, pool *blobpool.Pool, source Source, liveness Liveness) (*Re
 	return r, nil
 }
 
-// Counters returns the metrics for metrics.
+// Counters returns the repairer's statistics.
 func (r *Repairer) Counters() *Counters { return &r.counters }
 
 // report enqueues a damage report. It never blocks.

@@ -13,8 +13,8 @@ import (
 // all of its blobs cause errors. The first message is enough, and millions would hide all others.
 const repeatEvery = time.Minute
 
-// repeats logs a message for the first blob. Then it logs it once per repeatEvery, with the number of messages that
-// were omitted.
+// repeats rate-limits per-blob log messages. It logs a message the first time that it occurs for a device. Then it logs
+// it once per repeatEvery, with the number of messages that were omitted.
 type repeats struct {
 	log *slog.Logger
 

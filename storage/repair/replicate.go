@@ -33,7 +33,8 @@ type pass struct {
 }
 
 // ReplicateOnce gives the blobs of this node's partitions the replicas or fragments that the ring wants, and deletes
-// the surplus. If the ring changes or a device stops working, the pass ends early with a result that is not clean.
+// the surplus (the copies that are no longer needed). If the ring changes or a device stops working, the pass ends
+// early with a result that is not clean.
 func (r *Repairer) ReplicateOnce(ctx context.Context) (PassResult, error) {
 	r.passes.replicate.Lock()
 	defer r.passes.replicate.Unlock()
@@ -93,8 +94,8 @@ func (ps *pass) measureSpace() {
 	ps.planner.cramped = cramped
 }
 
-// run does the work of one priority after the other. A partition is listed just before its work, once for each of its
-// priorities, and its blobs are counted the last time.
+// run repairs the partitions in priority order. A partition is listed again for each priority at which it has work, and
+// its blobs are counted in the result only on the last listing.
 func (ps *pass) run(ctx context.Context) {
 	work := ps.survey(ctx)
 	pace := ps.r.newPacer()
@@ -140,7 +141,8 @@ func (ps *pass) repair(ctx context.Context, h holders, next plan, count bool, pa
 	}
 }
 
-// place writes what a blob lacks, and then notes its surplus. If count is set, it adds what remains to the result.
+// place writes a blob's missing replicas or fragments, and then queues its surplus for deletion. If count is set, it
+// adds the remaining work to the result.
 func (ps *pass) place(ctx context.Context, h holders, next plan, count bool) {
 	ref, counts := h.have[0].Ref.Blob(), ps.noCounts()
 	defer ps.r.lock(ref.ID)()
@@ -163,7 +165,7 @@ func (ps *pass) place(ctx context.Context, h holders, next plan, count bool) {
 	switch {
 	case !keep:
 		next = plan{}
-	case unused: // says nothing about the redundancy of objects
+	case unused: // an unreferenced blob does not count towards the redundancy statistics
 		counts.Left = int64(len(next.write) + next.blocked)
 	default:
 		counts.count(next, 1)
@@ -240,8 +242,9 @@ func (r *Repairer) rebuild(ctx context.Context, from, to blobpool.Locations) (do
 		r.counters.ReplicatedBlobs.Add(1)
 		r.counters.ReplicatedBytes.Add(l.Ref.Size)
 	}
-	// If the blob was deleted in the meantime, delete what was written, too. If it is deleted even later, that is an
-	// orphan. In a cluster the sources may be gone because another node has seen what was written.
+	// If the blob was deleted in the meantime, delete what was written, too. If it is deleted even later, the new
+	// copies become orphans. Skip this in a cluster, where another node may have deleted the sources as surplus after
+	// seeing the new copies.
 	if kv.Alone(r.store) && !r.pool.Shared() && len(done) > 0 {
 		if _, gone := r.pool.Owner(ctx, from); errors.Is(gone, blobpool.ErrNotFound) {
 			for _, l := range done {

@@ -18,7 +18,7 @@ var ErrRefused = errors.New("the ring was not changed")
 
 // Proposal is a change that the operator has asked for, with its consequences.
 type Proposal struct {
-	Ring     *ring.Ring // after the first step
+	Ring     *ring.Ring // the ring after the first rebalancing step
 	Plan     *ring.Plan
 	Forecast Forecast
 }
@@ -62,7 +62,8 @@ func (m *Manager) Propose(
 				}
 			}
 		}
-		// A further step would wait for the conversion or for space, although it may be what gives space.
+		// Take all rebalancing steps at once. A later step would otherwise wait for the conversion or for free space,
+		// although that step may be the one that frees space.
 		pending, _ := c.conversion(old)
 		if pending || len(c.codes) > 0 && b.Code() != old.Code() || slices.ContainsFunc(c.usage, cramped) {
 			b.Finish()
@@ -78,7 +79,7 @@ func (m *Manager) Propose(
 	return p, nil
 }
 
-// forecast returns the forecast for the last step of a ring.
+// forecast returns the forecast for rg once it is fully rebalanced.
 func (m *Manager) forecast(c *census, rg *ring.Ring) Forecast {
 	b := rg.Edit()
 	if len(c.blobs) > 0 {
@@ -114,10 +115,10 @@ func (m *Manager) refusal(c *census, old *ring.Ring, p Proposal) string {
 			"or convert all large objects with aureole ring code %s", old.Code(), cmp.Or(next.Code().String(), "off"))
 	case p.Forecast.Fits:
 		return ""
-	case old.Paused() && !next.Paused() && grows: // the check that the next case has put off
+	case old.Paused() && !next.Paused() && grows: // resuming: apply the space check that the next case deferred
 	case next.Paused() && weighted && grows: // with further nodes the blobs may need no conversion
 		return ""
-	case !converts && !drained && !weighted && next.Replicas() <= old.Replicas(): // a failure, or its end
+	case !converts && !drained && !weighted && next.Replicas() <= old.Replicas(): // a device has failed or recovered
 		return ""
 	case fullest.load() <= noise*max(m.forecast(c, old).fullest().load(), 1/noise): // no worse than without the change
 		return ""

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// Observer learns how the workers fare, for the status of the server. Its methods must not block.
+// Observer receives the background workers' results, for the server's status report. Its methods must not block.
 type Observer interface {
-	// NoteRound takes the result of a worker's round.
+	// NoteRound records the result of a worker's round.
 	NoteRound(name string, err error)
-	// NoteQueue takes the time since which entries have waited, or the zero time if no entry waits.
+	// NoteQueue records since when entries have been waiting in a queue. oldest is the zero time if none is waiting.
 	NoteQueue(name string, id any, oldest time.Time)
 }
 
@@ -20,11 +20,12 @@ const soonestRetry = 20 * time.Second
 type rounds struct {
 	*Repairer
 	name string
-	took time.Duration // the last round
+	took time.Duration // duration of the last round
 }
 
 // run makes one round. It returns the pause before the next round, which is at most interval. A failed round is
-// repeated early, because the status shows the failure until a round gets further.
+// repeated early, because the status shows the failure until a round succeeds or runs well past the previous round's
+// duration.
 func (w *rounds) run(ctx context.Context, interval time.Duration, f func(context.Context) error) time.Duration {
 	note := func(err error) {
 		if w.cfg.Observer != nil {
@@ -44,7 +45,7 @@ func (w *rounds) run(ctx context.Context, interval time.Duration, f func(context
 	return min(interval, max(soonestRetry, 2*w.took))
 }
 
-// noteEntries reports whether collector entries that are due have to wait.
+// noteEntries tells the Observer whether due garbage collection entries are waiting.
 func (r *Repairer) noteEntries(waiting bool) {
 	var oldest time.Time
 	if waiting {

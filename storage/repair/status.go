@@ -46,7 +46,8 @@ type PassResult struct {
 	Partitions PartitionSet `json:"partitions"` // partitions that the pass has checked
 	Left       int64        `json:"left"`       // replicas and fragments that are still missing or on a wrong device
 	Short      int64        `json:"short"`      // blobs that lack a replica or a fragment
-	// failure domains whose loss every blob survives; -1 if a blob cannot be read, ring.MaxReplicas if there is none
+	// Tolerates is how many failure domains can be lost without losing any blob. It is -1 if a blob is unreadable, and
+	// ring.MaxReplicas if there are no blobs.
 	Tolerates int `json:"tolerates"`
 	// blobs of deleted objects, on devices that have missed the deletion, which a later pass will delete
 	Obsolete int64 `json:"-"`
@@ -69,7 +70,7 @@ func (p *PassResult) Add(o PassResult) {
 	}
 }
 
-// count adds blobs that have a plan.
+// count adds the given number of blobs, which all have the plan next, to the result.
 func (p *PassResult) count(next plan, blobs int64) {
 	p.Left += blobs * int64(len(next.write)+next.blocked)
 	p.Tolerates = min(p.Tolerates, next.tolerates)
@@ -87,7 +88,8 @@ type Progress struct {
 	BlobsLeft int64 `json:"blobsLeft"`
 	BytesLeft int64 `json:"bytesLeft"`
 	BytesDone int64 `json:"bytesDone"`
-	// at the speed so far, until the slowest node has finished; 0 if the speed is not known yet
+	// SecondsLeft estimates when the slowest node will finish, at the speed so far. It is 0 if the speed is not known
+	// yet.
 	SecondsLeft int64 `json:"secondsLeft"`
 	// Restoring indicates that the current blobs lack redundancy, and survive the loss of only Tolerates failure
 	// domains. Otherwise blobs are only moved or converted.
@@ -109,7 +111,7 @@ type progressMeter struct {
 	mu      sync.Mutex
 	now     Progress
 	started time.Time // start time of the first blob
-	done    int64     // sum of cost
+	done    int64     // total cost (see cost) of the finished blobs
 }
 
 func (m *progressMeter) expect(blobs, bytes int64) {

@@ -17,19 +17,20 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// partition is what the digests of all devices say about a partition.
+// partition summarizes a ring partition from the devices' digests, which give the count, size and ID hash of their
+// blobs.
 type partition struct {
 	number  blobref.Partition
-	devices []blobref.DeviceID // devices that have something of it
-	// The small blobs and the large blobs. If the digests agree, all blobs of a class are in the same places, and one
-	// made-up blob stands for them.
+	devices []blobref.DeviceID // devices that hold any of its blobs
+	// The small blobs and the large blobs. If the digests agree, all blobs of a class are on the same devices, and one
+	// synthetic blob, sample, represents them.
 	classes [2]struct {
 		digest blob.Digest
 		sample blobpool.Locations
 	}
 	disagree bool
 
-	writes map[int]int64 // blobs that lack something, by priority
+	writes map[int]int64 // number of blobs that need a write, by priority
 	last   int           // the last priority for which the partition has work
 }
 
@@ -133,8 +134,8 @@ func (ps *pass) assess(ctx context.Context, p *partition) (priorities map[int]bo
 	return priorities
 }
 
-// readDigests returns the partitions of this node that are not empty. It fences every device that responds; the others
-// are of no use to this pass.
+// readDigests returns the partitions of this node that are not empty. Reading the digests also fences each device with
+// the ring version (see blob.Device.Fence). Devices that do not respond are excluded from the pass.
 func (ps *pass) readDigests(ctx context.Context) map[blobref.Partition]*partition {
 	partitions := make(map[blobref.Partition]*partition)
 	var mu sync.Mutex
@@ -158,7 +159,7 @@ func (ps *pass) readDigests(ctx context.Context) map[blobref.Partition]*partitio
 // holders holds the locations of a blob.
 type holders struct {
 	have    blobpool.Locations
-	created time.Time // creation time of the oldest
+	created time.Time // creation time of the oldest replica or fragment
 	stale   bool      // the listing is older than listingLife
 }
 

@@ -18,8 +18,8 @@ import (
 // therefore does the writes of many partitions oldest first, and has each batch prefetched.
 const (
 	minSweep = 64 // fewer blobs are not worth a further listing
-	// A window is the blobs that are in memory, at some 250 bytes each. Every window costs a listing of the partitions,
-	// so a sweep takes only as many partitions as have sweepWindows windows of blobs.
+	// A window is the set of up to windowBlobs blobs held in memory, at about 250 bytes each. Each window requires
+	// listing the partitions again, so a sweep covers only enough partitions to fill sweepWindows windows.
 	windowBlobs, sweepWindows = 1 << 17, 64
 	// prefetchCost is the size of a batch, which stays in the page cache until it is repaired.
 	prefetchCost = 64 << 20
@@ -27,8 +27,8 @@ const (
 	listingLife = time.Minute
 )
 
-// sweep writes what the blobs with a priority lack. It counts nothing: what fails, or changes meanwhile, is left to the
-// listing of each partition that follows.
+// sweep writes the missing replicas and fragments of the blobs with the given priority, oldest first. It does not
+// update the pass's result: failures and concurrent changes are left to the per-partition listing that follows.
 func (ps *pass) sweep(ctx context.Context, partitions []*partition, priority int, pace *pacer) {
 	for len(partitions) > 0 {
 		var n int
@@ -103,14 +103,16 @@ func (ps *pass) repairWindow(ctx context.Context, window []holders, listed time.
 	}
 }
 
-// prefetch has the sources of the first blobs read on all devices at once, and returns the number of those blobs.
+// prefetch loads the source data for a batch at the start of blobs into the page cache, on all devices concurrently. It
+// returns the number of blobs in the batch.
 func (ps *pass) prefetch(ctx context.Context, blobs []holders) (n int) {
 	refs := make(map[blobref.DeviceID][]blobref.Ref)
 	for sum := int64(0); n < len(blobs) && sum < prefetchCost; n++ {
 		h := &blobs[n]
 		sum += cost(1, h.have[0].Ref.Blob().Size)
 		sources := ps.r.pool.Sources(h.have, ps.plan(h.have).write)
-		h.have = slices.Concat(sources, h.have.Without(sources...)) // the first is asked for the owner
+		// sources first, because the back reference is read from the first location.
+		h.have = slices.Concat(sources, h.have.Without(sources...))
 		for _, l := range sources {
 			refs[l.Device] = append(refs[l.Device], l.Ref)
 		}
@@ -136,7 +138,7 @@ func (r *Repairer) stillThere(ctx context.Context, ls blobpool.Locations) bool {
 			return true
 		}
 		defer release()
-		found, _ := dev.Find(ctx, l.Ref) // in doubt it is gone
+		found, _ := dev.Find(ctx, l.Ref) // after an error, treat it as gone
 		return !slices.ContainsFunc(found, func(in blob.Info) bool { return in.Ref == l.Ref })
 	})
 }

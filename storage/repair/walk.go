@@ -13,18 +13,20 @@ import (
 )
 
 const (
-	// saveInterval is the most work of a walk that a kill makes the next start repeat.
+	// saveInterval is how often a walk (a scrub or an orphan search over a device) saves its progress. It bounds the
+	// work repeated after a crash.
 	saveInterval = 10 * time.Second
-	// maxSuspects limits what is saved. A walk with more suspects is repeated from the last point that had fewer.
+	// maxSuspects limits the suspected orphans that are saved with the progress. A walk with more suspects is repeated
+	// from the last point that had fewer.
 	maxSuspects = 4096
-	// A walk reads for so long, or so many bytes, between two pauses. Each pause for clients costs a seek.
+	// A walk pauses after reading for walkBurst or after walkBytes. Each pause for clients costs a seek.
 	walkBurst, walkBytes = 50 * time.Millisecond, 8 << 20
 	// dueInterval is how often the workers look for walks that are due or were interrupted.
 	dueInterval = 10 * time.Second
 )
 
-// walkLock lets one run of a task walk at a time. The operator's run interrupts that of the worker, which can take
-// days.
+// walkLock allows one run of a task at a time. A run requested by the operator interrupts the background worker's run,
+// which can take days.
 type walkLock struct {
 	running lock.Mutex
 
@@ -44,7 +46,8 @@ func (l *walkLock) Lock() {
 
 func (l *walkLock) Unlock() { l.running.Unlock() }
 
-// background makes the worker's run, unless the operator's is under way. An interruption is not an error.
+// background calls run for the background worker, unless an operator's run is in progress. An interruption is not an
+// error.
 func (l *walkLock) background(ctx context.Context, run func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -68,7 +71,8 @@ func (l *walkLock) background(ctx context.Context, run func(context.Context) err
 // due reports whether a worker has to walk over a device. No new walk begins while the server has just started.
 func (r *Repairer) due(p blob.Progress, interval time.Duration) bool {
 	settled := time.Since(r.started) >= min(interval, 10*time.Minute)
-	return p.Walk.Begun() || settled && time.Since(p.Completed).Abs() >= interval // the clock may have been wrong
+	// Abs, because the clock may have been wrong.
+	return p.Walk.Begun() || settled && time.Since(p.Completed).Abs() >= interval
 }
 
 // walk continues p.Walk to the end of a device, at the scrub rate and yielding to clients. It saves p occasionally, and

@@ -26,7 +26,7 @@ type Config struct {
 	Power    int           // the ring has 2^Power partitions; cannot be changed later
 	Replicas int           // replicas of a partition
 	Overload float64       // see Ring.Overload; 0.1 is ten percent
-	Window   time.Duration // see Ring.Window
+	Window   time.Duration // minimum time between two moves of a partition
 	Salt     uint64        // seed of the hash, so that users cannot choose names that fall into one partition
 	Coding   Coding        // how large blobs are stored
 }
@@ -219,7 +219,8 @@ func (b *Builder) Settle() { b.settled = true }
 // Finish makes Build take all steps at once. Several replicas of a partition may then move.
 func (b *Builder) Finish() { b.finish = true }
 
-// SetPaused pauses or resumes the movement of blobs; see Ring.Paused. A ring that is paused takes all steps at once.
+// SetPaused pauses or resumes the movement of blobs; see Ring.Paused. While the ring is paused, Build takes all
+// rebalancing steps at once.
 func (b *Builder) SetPaused(paused bool) error {
 	b.paused = paused
 	return nil
@@ -281,6 +282,8 @@ func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
 	return next, whole, nil
 }
 
+// step computes one rebalancing step: it reassigns the replicas of failed and removed devices, improves dispersion, and
+// then balances the devices.
 func (b *Builder) step(now time.Time, seed uint64) (*Ring, *Plan) {
 	l := newLayout(1<<b.power, b.cfg.Replicas, b.devices, b.cfg.Overload, rand.New(rand.NewPCG(seed, b.version)),
 		b.counts())

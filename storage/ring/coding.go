@@ -83,10 +83,10 @@ func (r *Ring) BestCode() blobref.Code {
 	return b.Code()
 }
 
-// Coding returns the operator's choice.
+// Coding returns the erasure coding setting that the operator chose.
 func (r *Ring) Coding() Coding { return r.coding }
 
-// Code returns the erasure code of blobs from blobref.MinCoded bytes on; the zero value if they have replicas.
+// Code returns the erasure code for blobs of at least blobref.MinCoded bytes, or the zero value if they are replicated.
 func (r *Ring) Code() blobref.Code { return r.code }
 
 // FragmentDevices returns the device of each fragment of a partition, by index; nothing if the ring has no code. A
@@ -138,7 +138,7 @@ func (r *Ring) Fits(id blobref.DeviceID, others []blobref.DeviceID) bool {
 	return ok && r.domains.fits(i, r.indexes(others), none, r.code)
 }
 
-// indexes returns the places of devices in r.devices, and none for those that are not in the ring.
+// indexes returns the indexes of devices in r.devices, and none for those that are not in the ring.
 func (r *Ring) indexes(ids []blobref.DeviceID) []int {
 	at := make([]int, len(ids))
 	for i, id := range ids {
@@ -156,7 +156,7 @@ func (d *Device) counts() bool { return d.State != Draining && d.Weight > 0 }
 // domains describes the failure domains of a list of devices. A domain or a zone is numbered by the index of its first
 // device. A node with devices in several zones counts for the zone of its first device.
 type domains struct {
-	of, zone []int // by device
+	of, zone []int // domain number and zone number, by device index
 	zoned    bool  // several zones have data
 }
 
@@ -189,13 +189,14 @@ func newDomains(devices []Device) domains {
 	return ds
 }
 
-// holding returns the domains for a code. If no placement survives the loss of a zone, the zones are disregarded.
+// holding returns ds adjusted for code c: zones are ignored if no placement of c could survive the loss of a zone.
 func (ds domains) holding(devices []Device, c blobref.Code) domains {
 	ds.zoned = ds.zoned && ds.capacity(devices, int(c.Parity), true) >= c.Width()
 	return ds
 }
 
-// fits reports whether device d may take a slot of a row.
+// fits reports whether device d may take the given slot in row, a partition's fragment devices. No failure domain may
+// hold two fragments, and if zones apply, no zone more than c.Parity.
 func (ds domains) fits(d int, row []int, slot int, c blobref.Code) bool {
 	inZone := 0
 	for i, other := range row {
@@ -230,7 +231,7 @@ func (r *Ring) chooseCode(inUse blobref.Code) blobref.Code {
 		return blobref.Code{}
 	}
 	codes := []blobref.Code{r.coding.Code, {Data: 4, Parity: 2}, {Data: 3, Parity: 2}}
-	// Five failure domains must survive the loss of two.
+	// 2+1 is allowed only below five failure domains. With five or more, data must survive the loss of two.
 	if r.domains.capacity(r.devices, MaxDevices, inUse.IsZero()) < 5 {
 		codes = append(codes, blobref.Code{Data: 2, Parity: 1})
 	}

@@ -12,8 +12,8 @@
 //   - Balance: after the last step of a change, each device holds its weight's share to within one replica, unless
 //     dispersion (see overload) requires otherwise.
 //   - Minimal movement: a step moves only the replicas that weights or dispersion require, and at most one replica of a
-//     partition. A partition is not moved again within the window, unless a device that held it failed or was removed.
-//     Neither limit applies to a device that returns with the blobs of a partition; see [Builder.Return].
+//     partition. A partition is not moved again within Config.Window, unless a device that held it failed or was
+//     removed. Neither limit applies to a device that returns with the blobs of a partition; see [Builder.Return].
 //   - Fragments: a second table places the fragments of an erasure code. No failure domain has two fragments of a
 //     partition, and if there are several zones, no zone has more than the parity. Weights never override that.
 //   - Determinism: the same ring, changes, time and seed give the same bytes.

@@ -13,13 +13,13 @@ type fragmentLayout struct {
 	ring  *Ring
 	width int
 	table []int
-	over  []float64 // by device: the slots that it has, less its share
+	over  []float64 // by device: its number of slots minus its fair share
 	// by slot: the fragments have to be written anyway, so that another choice of the device costs nothing
 	empty []bool
 }
 
-// newFragmentLayout returns a layout for the code and the devices of next, with what can stay of the table of prev.
-// prev may be nil.
+// newFragmentLayout returns a layout for the code and the devices of next, keeping the assignments from prev that are
+// still valid. prev may be nil.
 func newFragmentLayout(prev, next *Ring) *fragmentLayout {
 	l := &fragmentLayout{ring: next, width: next.code.Width(), over: make([]float64, len(next.devices))}
 	l.table = slices.Repeat([]int{none}, next.Partitions()*l.width)
@@ -35,7 +35,8 @@ func newFragmentLayout(prev, next *Ring) *fragmentLayout {
 	return l
 }
 
-// subtractShares divides the slots by weight, as far as the limits of zones and failure domains allow.
+// subtractShares subtracts each device's fair share from l.over. It divides the slots by weight, as far as the limits
+// of zones and failure domains allow.
 func (l *fragmentLayout) subtractShares() {
 	r, root := l.ring, new(tier)
 	zones, domains := make(map[int]*tier), make(map[int]*tier)
@@ -113,7 +114,7 @@ func (l *fragmentLayout) balance(onlyEmpty bool) (moves int) {
 		if slices.Contains(empty, true) != onlyEmpty {
 			continue
 		}
-		slot, to, gain := none, none, 1.01 // a smaller difference would only change sides
+		slot, to, gain := none, none, 1.01 // with a smaller difference, a move would only reverse the imbalance
 		for i, a := range l.row(p) {
 			if a == none || l.over[a] <= 0 || empty[i] != onlyEmpty {
 				continue
@@ -132,8 +133,8 @@ func (l *fragmentLayout) balance(onlyEmpty bool) (moves int) {
 	return moves
 }
 
-// complete gives a device that has returned the rest of its share, from devices above theirs. Of the occupied
-// partitions it gets only as many as are its share of those.
+// complete moves slots from overloaded devices to d, a failed device that has returned, until it has its fair share. It
+// gets no more than its share of the occupied (non-empty) partitions.
 func (l *fragmentLayout) complete(d int, occupied map[blobref.Partition]bool) {
 	share, has := -l.over[d], 0.0
 	for i, holder := range l.table {

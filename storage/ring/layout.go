@@ -9,7 +9,7 @@ import (
 // none marks a slot of the table that has no device yet.
 const none = -1
 
-// layout is a table under construction. Devices are numbered by their index in Builder.devices.
+// layout is a partition-to-device table under construction. Devices are numbered by their index in Builder.devices.
 //
 // The penalty of a partition is how far the numbers of its replicas per zone and node are outside the bounds that
 // the targets set: 0 is the best dispersion. No phase ever makes the penalty of a partition worse by a move.
@@ -222,8 +222,8 @@ func (l *layout) load(prev *Ring, moved []uint32) {
 	}
 }
 
-// squeeze drops the worst of the replicas in row and d after R was lowered. It prefers a replica on a draining device,
-// then one that harms the dispersion, then one on a device above its target.
+// squeeze drops the worst of the replicas in row and d after the replica count was lowered. It prefers a replica on a
+// draining device, then one that harms the dispersion, then one on a device above its target.
 func (l *layout) squeeze(row []int32, d int32) {
 	all := append(append(make([]int32, 0, MaxReplicas+1), row...), d)
 	l.look(all)
@@ -263,7 +263,8 @@ func slotOf(row []int32, d int32) int {
 }
 
 // giveBack puts device d into partitions whose blobs it has, while it is below its target. It takes an empty slot, or
-// else that of the device which is furthest above its target. The window does not apply, because few blobs move.
+// else that of the device which is furthest above its target. The minimum time between moves (Config.Window) does not
+// apply, because few blobs move.
 func (l *layout) giveBack(d int32, held []Held) {
 	for _, h := range held {
 		p := h.Partition

@@ -13,7 +13,7 @@ type Move struct {
 	From, To  blobref.DeviceID
 }
 
-// Plan describes the changes of a step.
+// Plan describes the changes that one rebalancing step makes to a ring.
 type Plan struct {
 	Moves         []Move
 	FragmentMoves []Move // empty if the code changes, because all fragments are then written again

@@ -92,7 +92,8 @@ type Ring struct {
 // Version returns the ring version. The versions of a cluster's rings start at 1 and have no gaps.
 func (r *Ring) Version() uint64 { return r.version }
 
-// Paused reports whether blobs that have their redundancy stay where they are. New blobs follow the ring.
+// Paused reports whether rebalancing is paused, so that fully redundant blobs stay where they are. New blobs still
+// follow the ring.
 func (r *Ring) Paused() bool { return r.paused }
 
 // Partitions returns the number of partitions, 2^P.

@@ -11,8 +11,9 @@
 //     recorded. So a node that is cut off, or whose mirror has taken over, completes no change.
 //   - A mirror is compared in full on each new connection. It is recorded as stale before it is repaired.
 //   - A local disk failure closes the set and leaves the record alone, so that the mirror can take over.
-//   - Once a tracked mirror has been in sync, a repair copies only the blocks that were written since. Any other
-//     difference is corruption of one copy. Nothing tells which, so both are kept and the caller is told.
+//   - Once a mirror with a write-intent log (see [Set.Track]) has been in sync, a repair copies only the blocks that
+//     were written since. Any other difference is corruption of one copy. Nothing tells which, so both are kept and the
+//     caller is told.
 //
 // # Out of scope
 //

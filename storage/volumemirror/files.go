@@ -31,15 +31,15 @@ const (
 
 // The kinds of requests. The numbers are part of the protocol.
 const (
-	opPing   = 1 // fails if a file is gone that this connection has made durable
+	opPing   = 1 // fails if a file that this connection made durable has disappeared
 	opList   = 2 // returns names and sizes
 	opSums   = 3 // returns the offset of the next data after a stretch, and the SHA-256 of each of its blocks
 	opWrite  = 4
 	opZero   = 5
-	opFlush  = 6 // without a name: the directory
+	opFlush  = 6 // syncs a file, or the directory if the name is empty
 	opResize = 7 // creates the file if it is missing
-	opPut    = 8 // a whole file, atomically and durably
-	opRemove = 9 // durably
+	opPut    = 8 // writes a whole file, atomically and durably
+	opRemove = 9 // removes a file durably
 )
 
 // request is an operation that both nodes apply to their files.
@@ -184,7 +184,8 @@ func put(path string, data []byte) error {
 	return errors.Join(os.Rename(part, path), flush(filepath.Dir(path)))
 }
 
-// readStretch reads n bytes and fills the rest of p with zeros. next is the offset of the first data after p.
+// readStretch reads the file at offset into p, and fills p with zeros beyond the n bytes read. next is the offset of
+// the first data after p.
 func readStretch(path string, p []byte, offset int64) (n int, next int64, err error) {
 	err = with(path, os.O_RDONLY, func(file *os.File) (err error) {
 		if n, err = file.ReadAt(p, offset); err != nil && !errors.Is(err, io.EOF) {

@@ -33,12 +33,12 @@ type checkpoint struct {
 
 type region struct {
 	File  string
-	Index int64 // or wholeFile
+	Index int64 // region number within the file, or wholeFile
 }
 
 const wholeFile = -1
 
-// readIntentLog returns nil if there is no log for the epoch.
+// readIntentLog reads the log at path. It returns nil if there is no log for the epoch.
 func readIntentLog(path string, epoch uint32) (*intentLog, error) {
 	data, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -51,14 +51,14 @@ func readIntentLog(path string, epoch uint32) (*intentLog, error) {
 	}
 	for line := range bytes.Lines(rest) {
 		var r region
-		if json.Unmarshal(line, &r) == nil { // no change has followed a torn line
+		if json.Unmarshal(line, &r) == nil { // a torn line can be skipped, because its change was never made
 			l.dirty[r] = math.MaxUint64
 		}
 	}
 	return l, nil
 }
 
-// reset starts the log again at a checkpoint. After an error the file may have the previous log, which is still true.
+// reset starts the log again at a checkpoint. After an error the file may have the previous log, which is still valid.
 func (l *intentLog) reset(c checkpoint) error {
 	l.checkpoint, l.dirty = c, map[region]uint64{}
 	data, err := json.Marshal(c)

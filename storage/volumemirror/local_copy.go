@@ -10,8 +10,8 @@ import (
 var ErrTruncated = errors.New("volumemirror: a local file is truncated")
 
 // Track keeps a write-intent log at path, which protects the mirror from corrupt local files. Call it before the first
-// change and before each Sync. The epoch must grow whenever the mirror is replaced or is to be overwritten. inSync is
-// what the record says.
+// change and before each Sync. The epoch must grow whenever the mirror is replaced or is to be overwritten. inSync says
+// whether the caller's durable record lists the mirror as in sync.
 func (s *Set) Track(ctx context.Context, path string, epoch uint32, inSync bool) error {
 	return s.locked(ctx, func() (err error) {
 		if s.logPath != "" && epoch <= s.epoch {
@@ -48,8 +48,8 @@ func (s *Set) ReadFailed(err error) {
 	_ = s.noteLocal(err) // returns err
 }
 
-// noteLocal returns the result of a local operation, and closes the set if the local copy has failed. Otherwise the
-// next change would record the mirror, which is the only good copy, as stale.
+// noteLocal checks the error of a local operation and returns it. It closes the set if the local copy has failed.
+// Otherwise the next change would record the mirror, which is the only good copy, as stale.
 func (s *Set) noteLocal(err error) error {
 	// With a stale mirror, a disk with a bad sector is still the best copy. But after a failed flush, the next flush
 	// would succeed without the data.
@@ -61,7 +61,8 @@ func (s *Set) noteLocal(err error) error {
 	return err
 }
 
-// isDiskFault tells a failed disk or file system from a shortage or a bad request.
+// isDiskFault reports whether err indicates a failed disk or file system, as opposed to resource exhaustion or a bad
+// request.
 func isDiskFault(err error) bool {
 	errno, ok := errors.AsType[syscall.Errno](err)
 	switch errno {

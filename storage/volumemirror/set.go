@@ -13,7 +13,7 @@ import (
 
 const (
 	responseTimeout = 20 * time.Second // for the mirror to respond to a request
-	recordLimit     = 5 * time.Second  // for a change of the record
+	recordLimit     = 5 * time.Second  // timeout for updating the caller's sync record; see Set
 	// after the record could not be changed, changes fail at once for this long, so that a queue drains quickly
 	recordPause = time.Second
 )
@@ -21,7 +21,8 @@ const (
 // ErrClosed is the error of a Set that was closed, or whose local copy has failed.
 var ErrClosed = errors.New("volumemirror: closed")
 
-// Set changes files and their mirror. It is safe for concurrent use, and makes one change at a time.
+// Set applies changes to local files and to their mirror on another node. The caller keeps a durable record of whether
+// the mirror is "in sync" or "stale". It is safe for concurrent use, and makes one change at a time.
 type Set struct {
 	files   Files
 	stale   func(context.Context) error
@@ -29,7 +30,7 @@ type Set struct {
 	failure atomic.Pointer[error]
 
 	mu       sync.Mutex
-	link     *peer.Conn // gets every change; nil if there is none
+	link     *peer.Conn // connection to the mirror; nil if disconnected
 	equal    bool       // the mirror at link was compared in full
 	trusted  bool       // the record may say "in sync"
 	refused  error      // why the record could not be changed
@@ -38,7 +39,7 @@ type Set struct {
 	unsynced int  // bytes that Sync has sent since its last flush
 	diverged bool // the last Sync has left differences that no change explains
 
-	logPath string // empty unless the set is tracked
+	logPath string // path of the write-intent log; empty until Track is called
 	epoch   uint32
 	log     *intentLog // nil until the mirror of this epoch has been in sync
 }
@@ -84,7 +85,7 @@ func (s *Set) InSync() bool {
 	}
 	_, err := s.call(request{op: opPing})
 	if err == nil && s.log != nil && len(s.log.dirty) > 0 && s.flushMirror() == nil {
-		_ = s.checkpoint() // a disk failure disconnects the mirror, and after any other error the log is still true
+		_ = s.checkpoint() // a disk failure disconnects the mirror, and after any other error the log is still valid
 	}
 	return s.equal
 }
@@ -133,7 +134,8 @@ func (s *Set) change(ctx context.Context, r request) error {
 	})
 }
 
-// flushBoth records the mirror as stale only after the local flush has succeeded.
+// flushBoth flushes the local file and the mirror in parallel. If the mirror fails, it records the mirror as stale only
+// after the local flush has succeeded.
 func (s *Set) flushBoth(ctx context.Context, r request) error {
 	var mirror sync.WaitGroup
 	if s.link != nil {

@@ -79,7 +79,7 @@ func (s *Set) connect(ctx context.Context, c *peer.Conn) error {
 	})
 }
 
-// repair changes only the mirror.
+// repair applies r to the mirror only, after recording the mirror as stale. It flushes every flushEvery bytes.
 func (s *Set) repair(ctx context.Context, r request) error {
 	if err := s.distrust(ctx); err != nil {
 		return err

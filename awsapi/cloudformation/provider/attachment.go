@@ -14,7 +14,7 @@ type attachment struct {
 	// places returns the values to set, keyed by place. A place is encoded as a JSON object.
 	places func(*job) object
 	get    func(j *job, place object) any
-	put    func(j *job, place object, value any) // nil empties the place
+	put    func(j *job, place object, value any) // a nil value clears the place
 }
 
 // maxFormerBytes limits the previous values that an attachment keeps for a rollback.
@@ -28,6 +28,8 @@ func (a attachment) resource(service, properties string) *resource {
 	}
 }
 
+// apply saves each new place's previous value in j.Memo, the resource's persistent state, and waits for that to commit.
+// It then releases obsolete places and writes the desired values.
 func (a attachment) apply(j *job) {
 	wanted, noted, size := a.places(j), false, len(text(j.Memo))
 	for _, place := range template.Names(wanted) {
@@ -50,12 +52,14 @@ func (a attachment) apply(j *job) {
 	for _, place := range template.Names(wanted) {
 		a.put(j, copyOf(document(place)), wanted[place])
 	}
-	if j.err == nil { // by the same id, the cleanup knows that another logical resource has taken the places over
+	// The id depends on the places, so cleanup can tell that another logical resource has taken them over.
+	if j.err == nil {
 		j.ID = j.Stack.Name + "-" + hash(template.Names(wanted))
 	}
 }
 
-// release releases all places except the given ones.
+// release clears all places except those in keep. When the creation is being undone, it restores their previous values
+// instead.
 func (a attachment) release(j *job, keep object) {
 	for _, name := range template.Names(j.Memo) {
 		if !strings.HasPrefix(name, "{") || keep[name] != nil {
@@ -76,8 +80,9 @@ func (a attachment) release(j *job, keep object) {
 	}
 }
 
-// byCalls returns an attachment with a place for each item of a list. Its calls have that item as {item.Name}, and the
-// values of the texts parent and value as {item.Parent} and {item.Value}.
+// byCalls builds an attachment from three calls in the notation of doc.go: read, add and remove. There is one place for
+// each element of the list expression items. The calls see the element as {item.Name}, and the values of the
+// expressions parent and value as {item.Parent} and {item.Value}.
 func byCalls(items, parent, value, read, add, remove string) attachment {
 	return attachment{
 		places: func(j *job) object {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// balancerResource completes a type of ELBv2, whose calls are named after noun. It also serves the property that has
-// the noun's attributes.
+// balancerResource adds the standard ELBv2 calls for a noun such as "TargetGroup" to r. It also handles the
+// corresponding attributes property, such as TargetGroupAttributes.
 func balancerResource(noun string, r resource) *resource {
 	r.service = "elbv2"
 	if r.find == "" {

@@ -7,9 +7,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Earlier versions took any value but false for true, so a stored stack may have a text such as "no" in a boolean
-// property. Such a stack must still update, roll back and delete. That is why booleans are checked by the step that
-// would apply them, and not with the template. The step also sees the values of dynamic references.
+// isBoolean reports whether v is "true" or "false", ignoring case. Earlier releases treated any other value as true, so
+// a stored stack may have a value such as "no" in a boolean property. Such a stack must still update, roll back and
+// delete, so booleans are validated by the step that applies them rather than with the template. The step also sees the
+// values of dynamic references.
 
 func isBoolean(v any) bool { return assignScalar(new(bool), text(v)) }
 func isTrue(v any) bool    { return strings.EqualFold(text(v), "true") }
@@ -26,8 +27,8 @@ func canonicalBoolean(s string) string {
 	return s
 }
 
-// mapInvalidBooleans returns a copy of properties with the results of f in place of the values that should be booleans
-// and are not.
+// mapInvalidBooleans returns a copy of properties in which each invalid value of a boolean property is replaced by the
+// result of f.
 func (c *coverage) mapInvalidBooleans(properties object, f func(path string, v any) any) object {
 	root := object{"Properties": properties}
 	for _, path := range c.schema["booleans"] {

@@ -33,7 +33,8 @@ func bucketTypes() resources {
 		details: calls{"GetBucketTagging Bucket={id} as=Tags ignore=NoSuchTagSet > Document.Tagging.TagSet.Tag"},
 		remove:  calls{"DeleteBucket Bucket={id}"},
 	}
-	// setting adds a property that is one document. reset is an action, or the fields of the default document.
+	// setting declares the calls for a property that maps to one S3 configuration document. reset applies when the
+	// property is removed: it is a Delete action, or the fields of a default document to put.
 	setting := func(property, noun, root, reset string, options ...string) {
 		put := "Put" + noun + " Bucket={id} "
 		if !strings.HasPrefix(reset, "Delete") {
@@ -84,8 +85,9 @@ func bucketTypes() resources {
 	}}
 }
 
-// describeBucket needs no permission: anybody can learn whether a bucket exists, and a bucket's policy may deny all
-// reads to the stack. The domain names point to this server if it has bucket host names.
+// describeBucket returns the bucket's attributes without a permission check: anybody can learn whether a bucket exists,
+// and a bucket's policy may deny all reads to the stack. The domain names point to this server if virtual-hosted
+// domains are configured.
 func describeBucket(j *job) any {
 	env, name := j.provider.env, text(j.value("{id}"))
 	owner, err := env.Buckets.Owner(j.ctx, name)
@@ -114,8 +116,9 @@ func checkObjectLock(j *job) {
 
 const publicAccessBlock = "PublicAccessBlockConfiguration"
 
-// checkpointPublicAccessBlock saves the configuration that a template replaces for the first time. It came from the
-// server's defaults or from a direct call. If the stack may not read it, a rollback blocks all public access.
+// checkpointPublicAccessBlock saves the bucket's Block Public Access settings for rollback before a template first
+// overrides them. They came from the server's defaults or a direct API call. If the stack may not read them, a rollback
+// blocks all public access.
 func checkpointPublicAccessBlock(j *job) {
 	if j.old[publicAccessBlock] != nil || j.given[publicAccessBlock] == nil {
 		return
@@ -151,7 +154,8 @@ func restorePublicAccessBlock(j *job) {
 	j.with(saved, "PutPublicAccessBlock Bucket={id} Body."+publicAccessBlock+"={item}")
 }
 
-// tagBucket falls back on the older action, as AWS does.
+// tagBucket updates the bucket's tags. Like AWS, it falls back to PutBucketTagging if TagResource or UntagResource is
+// denied.
 func tagBucket(j *job) {
 	if j.try("AccessDenied", func() {
 		j.do("UntagResource Bucket={id} Query.tagKeys={item.Key} removed=Tags key=Key",
@@ -172,7 +176,8 @@ func deriveBucket(j *job, p object) {
 			p["BucketName"] = text(prefix) + text(j.value("-{account}-{region}-an"))
 		}
 	}
-	if j.Previous != nil && isTrue(p["ObjectLockEnabled"]) { // an existing bucket is locked by its configuration
+	// An existing bucket enables Object Lock through its configuration.
+	if j.Previous != nil && isTrue(p["ObjectLockEnabled"]) {
 		set(p, "ObjectLockConfiguration.ObjectLockEnabled",
 			either(get(p, "ObjectLockConfiguration.ObjectLockEnabled"), "Enabled"))
 	}
@@ -188,7 +193,7 @@ func deriveBucket(j *job, p object) {
 	for _, step := range bucketForms {
 		edit(p, step[0], renaming(step[1]))
 	}
-	for _, target := range words("Queue Topic") { // as responses spell the names
+	for _, target := range words("Queue Topic") { // capitalize rule names as S3 responses do
 		edit(p, "NotificationConfiguration."+target+"Configuration.Filter.S3Key.FilterRule", func(rule object) any {
 			rule["Name"] = either(object{"prefix": "Prefix", "suffix": "Suffix"}[text(rule["Name"])], rule["Name"])
 			return rule
@@ -246,7 +251,7 @@ var bucketForms = [][2]string{
 		RoutingRules=RoutingRules.RoutingRule`},
 }
 
-// takeFilter removes the conditions of a rule, and returns them as a filter of S3, or nil.
+// takeFilter removes the conditions of a rule, and returns them as an S3 Filter element, or nil.
 func takeFilter(rule object) any {
 	conditions := compact(copyOf(rename(rule, `Prefix=Filter.Prefix TagFilters=Filter.Tag
 		ObjectSizeGreaterThan=Filter.ObjectSizeGreaterThan ObjectSizeLessThan=Filter.ObjectSizeLessThan`)["Filter"]))

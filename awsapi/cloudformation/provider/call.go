@@ -15,13 +15,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// calls have the syntax that the package's comment describes.
+// calls is a list of API calls in the notation described in doc.go.
 type calls []string
 
+// call is one parsed element of calls.
 type call struct {
 	service, action string
-	members         [][2]string       // names and texts
-	options         map[string]string // the words in lower case
+	members         [][2]string       // request field names and their unexpanded values
+	options         map[string]string // the lowercase keywords, such as if and each
 	result          string
 }
 
@@ -47,8 +48,9 @@ func parseCall(service, line string) call {
 	return c
 }
 
-// job is one call of a step. After its first error it makes no more calls, and their results are nil. So the code of a
-// type checks err only before it changes the request.
+// job is one invocation of a resource's lifecycle step, such as Create or Apply. Its error is sticky: once err is set,
+// API calls are skipped and return nil. Resource code therefore needs to check err only before it modifies the
+// stack.Request.
 type job struct {
 	*stack.Request
 	ctx      context.Context
@@ -56,14 +58,15 @@ type job struct {
 	kind     *resource
 	err      error
 
-	given, old object // the properties after resource.derive; old is of Previous, or of no properties
-	described  object // the result of describe, until a call changes something
+	// The new and previous properties, after resource.derive; without Previous, old derives from an empty spec.
+	given, old object
+	described  object // cached result of describe; cleared by any mutating call
 	response   any    // for a typed resource, the response from which described was built
 	result     any
 	items      any // {item} or {items}
 }
 
-// newJob returns a job that has no type, for calls that name their services.
+// newJob returns a job without a resource type. Its calls must name their service, as in "ec2:DescribeVpcs".
 func (p *Provider) newJob(ctx context.Context, r *stack.Request) *job {
 	return &job{Request: r, ctx: ctx, provider: p, kind: &resource{}}
 }
@@ -81,7 +84,7 @@ const (
 	retryTime = 10 * time.Second
 )
 
-// wait makes the step pending.
+// wait marks the step as pending, so that it runs again later. After readyTime it fails the step instead.
 func (j *job) wait(what string) {
 	if j.Elapsed > readyTime {
 		j.fail("The resource did not stabilize: timed out waiting for %s.", what)
@@ -89,8 +92,8 @@ func (j *job) wait(what string) {
 	j.err = cmp.Or(j.err, stack.ErrPending)
 }
 
-// try calls f, and reports whether it has failed with a code that contains one of the given words. That error is
-// dropped. The word NotFound stands for all such codes.
+// try calls f. If f fails with an error code that contains one of the words in codes, try clears the error and returns
+// true. The word NotFound matches every not-found error.
 func (j *job) try(codes string, f func()) bool {
 	if j.err != nil {
 		return false
@@ -104,7 +107,8 @@ func (j *job) try(codes string, f func()) bool {
 	return failed
 }
 
-// retry calls f. If f fails with one of the given codes within a time, the step becomes pending.
+// retry calls f. If f fails with one of the given codes, the step is retried later, unless it has already run for
+// longer than within.
 func (j *job) retry(codes string, within time.Duration, f func()) {
 	if j.Elapsed > within {
 		codes = ""
@@ -119,8 +123,8 @@ var (
 	pathPart   = regexp.MustCompile(`(\{[^}]*\}|[^.])+`)
 )
 
-// expand returns the value of a text with expressions. A text that is one expression keeps the value's type. Paths that
-// do not begin with a variable begin in scope.
+// expand evaluates the {…} expressions in s. If s is a single expression, the result keeps its type; otherwise it is a
+// string. Paths that do not start with a variable are resolved in scope.
 func (j *job) expand(s string, scope object) any {
 	evaluate := func(e string) any {
 		path, fallback, hasDefault := strings.Cut(e[1:len(e)-1], "|")
@@ -201,6 +205,8 @@ func (j *job) with(item any, line string) any {
 	return j.do(line)
 }
 
+// perform executes a parsed call with its conditions, loops and error options, and returns the selected part of the
+// last response.
 func (j *job) perform(c call) (result any) {
 	o := c.options
 	if j.err != nil || o["if"] != "" && !isSet(j.value(o["if"])) || isSet(j.value(o["unless"])) {
@@ -272,7 +278,8 @@ func onlyReads(action string) bool {
 		strings.HasPrefix(action, "List")
 }
 
-// send makes one request. Unless that limits its results, send joins all pages of the response.
+// send invokes an action and merges all pages of the response. If the request sets a page size, it returns only the
+// first page.
 func (j *job) send(service, action string, in object) any {
 	if !onlyReads(action) {
 		j.described = nil
@@ -290,7 +297,7 @@ func (j *job) send(service, action string, in object) any {
 			}
 			all[name] = v
 		}
-		// Some actions of EC2 report failures in their results.
+		// Some EC2 actions report failures inside a successful response.
 		failed := either(page["Unsuccessful"], page["UnsuccessfulFleetDeletions"], page["UnsuccessfulFleetRequests"])
 		if e := get(failed, "0.Error"); e != nil {
 			j.fail("%s (%s: %s)", get(e, "Message"), action, get(e, "Code"))

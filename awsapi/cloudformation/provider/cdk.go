@@ -12,7 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// The CDK adds three custom resources to ordinary stacks, each with a function of Lambda. This file does their work.
+// The CDK adds three custom resources to ordinary stacks, each backed by a Lambda function. Aureole has no Lambda, so
+// this file emulates those functions.
 
 const (
 	functionType    = "AWS::Lambda::Function"
@@ -21,7 +22,7 @@ const (
 
 // cdkResource is one of those custom resources.
 type cdkResource struct {
-	function      string // begins the logical id of its function
+	function      string // prefix of the Lambda function's logical id
 	subject       string // the property that is its physical id
 	properties    forms
 	apply, remove func(*job)
@@ -113,9 +114,9 @@ func (j *job) asFunction(f func(*job)) {
 	j.remark("The server emulated the CDK function, using that function's role.")
 }
 
-// asRole calls f with a role that trusts Lambda. The stack's principal must be allowed to pass the role each time,
-// because whoever changes the properties chooses what the role does. As in AWS, the principal also needs an action on
-// the function: many principals may pass any role in order to launch instances.
+// asRole calls f as a role that trusts Lambda. The stack's principal must be allowed to pass the role each time,
+// because whoever changes the properties chooses what the role does. As in AWS, the principal also needs permission for
+// action on the function, because many principals may pass any role in order to launch instances.
 func (j *job) asRole(action, function string, role any, f func(*job)) {
 	env, caller := j.provider.env, j.Who
 	if j.err = env.IAM.PassRole(j.ctx, caller, text(role), lambdaPrincipal, nil); j.err != nil {
@@ -145,8 +146,8 @@ func (j *job) asRole(action, function string, role any, f func(*job)) {
 	}
 }
 
-// emptyBucket deletes all versions of all objects. An update that turns autoDeleteObjects off deletes the custom
-// resource too, but has removed the bucket's tag by then.
+// emptyBucket deletes all versions of all objects. It does nothing unless the bucket has the CDK's auto-delete tag: an
+// update that turns autoDeleteObjects off also deletes the custom resource, but removes the tag first.
 func emptyBucket(j *job) {
 	if j.do("s3:GetBucketTagging Bucket={id} ignore=NoSuchTagSet"+
 		" > Document.Tagging.TagSet.Tag.Key=aws-cdk:auto-delete-objects.0.Value") != "true" {

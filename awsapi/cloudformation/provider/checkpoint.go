@@ -7,12 +7,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack"
 )
 
-// memoStable is the checkpoint of the state that the resource had in the stack's stable version. It is for what the
-// template does not determine, such as a generated password.
+// memoStable is the key in Memo, a resource's persistent state, for the checkpoint of the stack's last stable version.
+// The checkpoint holds state that the template does not determine, such as a generated password.
 const memoStable = "stable"
 
-// checkpoint saves words that describe the actual state for a rollback, and waits until they are committed. Each key of
-// the memo keeps its first value for as long as the stack can roll back to the same version.
+// checkpoint saves the resource's actual state under the given Memo keys for a later rollback, and suspends the step
+// until it is committed. A key is not overwritten while the stack's rollback target stays the same.
 func (j *job) checkpoint(state []string, keys ...string) {
 	if j.err != nil || j.RollingBack {
 		return
@@ -33,7 +33,8 @@ func (j *job) checkpointed(key string) (state []string, ok bool) {
 	return words(rest), true
 }
 
-// stableState returns the checkpoint memoStable if the step rolls back to the stable version.
+// stableState returns the state saved under memoStable if the step is rolling back to the stable version, and nil
+// otherwise.
 func (j *job) stableState() []string {
 	if !j.restoring() {
 		return nil

@@ -25,7 +25,7 @@ func classicTypes() resources {
 			"AttachLoadBalancerToSubnets" + classic + "Subnets={item} added=Subnets ignore=InvalidConfigurationRequest",
 			"DisableAvailabilityZonesForLoadBalancer" + classic + "AvailabilityZones={items} removed=AvailabilityZones",
 			"DetachLoadBalancerFromSubnets" + classic + "Subnets={items} removed=Subnets have={now.Subnets}",
-			// again, for a subnet whose zone was taken
+			// Attach again, for a subnet whose zone was still occupied by an old subnet.
 			"AttachLoadBalancerToSubnets" + classic + "Subnets={items} added=Subnets have={now.Subnets}",
 			"ec2:DescribeSecurityGroups " + filter("vpc-id", "{now.VPCId}") +
 				" unless={SecurityGroups} > SecurityGroups",

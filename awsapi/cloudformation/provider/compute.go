@@ -26,8 +26,8 @@ func instanceTypes() resources {
 	}
 }
 
-// storePrivateKey puts the key of a new pair in Parameter Store, as AWS does. If the key was lost with the response,
-// the pair is made again: nothing uses it yet.
+// storePrivateKey saves a new key pair's private key in Parameter Store, as AWS does. If the CreateKeyPair response was
+// lost, the pair is recreated, which is safe because nothing uses it yet.
 func storePrivateKey(j *job) {
 	if j.Previous != nil || j.given["PublicKeyMaterial"] != nil {
 		return

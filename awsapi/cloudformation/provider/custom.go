@@ -14,9 +14,9 @@ import (
 
 const (
 	customType = "AWS::CloudFormation::CustomResource"
-	memoTopic  = "topic" // the ServiceToken of the creation
+	memoTopic  = "topic" // the ServiceToken that the resource was created with
 	memoSent   = "sent"  // the step whose request has been published
-	// maxServiceTimeout is also the default, in seconds.
+	// maxServiceTimeout is the maximum and default ServiceTimeout, in seconds.
 	maxServiceTimeout = 3600
 )
 
@@ -24,9 +24,11 @@ var customName = regexp.MustCompile(`^Custom::[\w@-]{1,60}$`)
 
 func isCustom(kind string) bool { return kind == customType || customName.MatchString(kind) }
 
-// customResource returns the type whose work a subscriber of a topic does. A request is published at least once.
+// customResource returns the type for SNS-backed custom resources, whose provider subscribes to the ServiceToken topic.
+// A request is published at least once.
 func (p *Provider) customResource() *stack.Type {
-	// The id is a placeholder until the provider returns one. A request may have gone out, so Find always finds it.
+	// The id is a placeholder until the provider returns one. A Create request may already have been published, so Find
+	// always reports that the resource exists.
 	name := func(j *job) { j.ID = generatedName(j.Request, 128) }
 	return &stack.Type{
 		Check: checkCustom, HasAttribute: func(string) bool { return true }, Volatile: []string{"", "*"},
@@ -93,7 +95,8 @@ func (j *job) request(kind string) {
 	}
 }
 
-// ask returns the provider's response, even if that reports a failure.
+// ask sends a request to the custom resource provider and keeps the step pending until the response arrives or times
+// out. It returns the response even if it reports a failure.
 func (j *job) ask(kind string) any {
 	var all []stack.Signal
 	j.request(kind)
@@ -122,14 +125,14 @@ func (j *job) applyCustom() {
 	case text(j.given["ServiceToken"]) != j.Memo[memoTopic]:
 		j.fail("Modifying service token is not allowed.")
 		return
-	case j.changed("ServiceToken"): // the way back from that failure
+	case j.changed("ServiceToken"): // rolling back the update rejected above
 		return
 	}
 	response := j.ask(kind)
 	id, _ := get(response, "PhysicalResourceId").(string)
 	if id == "" || len(id) > 1024 {
 		j.fail("Invalid PhysicalResourceId")
-	} else if kind == "Create" { // after a failure, the request to delete has this id
+	} else if kind == "Create" { // set even on failure, because the Delete request needs it
 		j.ID = id
 	}
 	if j.err != nil {

@@ -1,4 +1,4 @@
-// Package provider has the resource types of CloudFormation. They are clients of the server's own API: each call is
+// Package provider implements CloudFormation's resource types. They are clients of the server's own API: each call is
 // checked, authorized and audited as if the stack's caller or role had sent it. The package knows neither how a service
 // stores its resources nor how stacks are stored.
 //
@@ -11,8 +11,8 @@
 //
 // # Declaring a type
 //
-// A type is a resource (resource.go), which lists calls. AWS's schema of the type (schemas.txt) says which properties
-// exist, and which need a replacement. A property that reaches no call is refused.
+// A type is declared by a resource struct (resource.go), which lists its API calls. AWS's schema of the type
+// (schemas.txt) says which properties exist, and which need a replacement. A property that no call uses is rejected.
 //
 //	"AWS::KMS::Alias": {
 //		service: "kms", id: "{AliasName}",
@@ -22,7 +22,7 @@
 //		remove: calls{"DeleteAlias AliasName={id}"},
 //	},
 //
-// A call is an action, perhaps after a service and a colon, and then words. Later words replace earlier ones, and a
+// A call has the form "[service:]Action word...", with the words listed below. Later words replace earlier ones, and a
 // word without a value is omitted. Values are converted to the types of the request (model.go).
 //
 //	A.B=TEXT     sets a member; the text may have expressions in braces
@@ -40,8 +40,9 @@
 //	as=A         the result becomes the member A of the resource's description
 //	ignore=E,F   errors whose codes contain E or F count as success; with retry=E,F the step waits for a moment
 //
-// An expression is a path, and perhaps a bar and a default. A path goes through all items of lists. Its part A=B keeps
-// the items whose field A is B, and its part 0 keeps the first. A path begins with a property or with a variable:
+// An expression has the form {path} or {path|default}. A dotted path maps over the items of any list that it meets. The
+// segment A=B keeps the items whose field A is B, and the segment 0 keeps the first. A path begins with a property or
+// with a variable:
 //
 //	id, 1, 2, 3, 4   the physical id, and its parts between bars
 //	basename         the end of the id, after all colons and slashes

@@ -71,7 +71,7 @@ func gatewayTypes() resources {
 	}
 }
 
-// exchangeGateway attaches another internet gateway. A VPC can have only one at a time.
+// exchangeGateway replaces the attached internet gateway. A VPC can have only one at a time.
 func exchangeGateway(j *job) {
 	if j.Previous != nil && j.describe()["InternetGatewayId"] != text(j.given["InternetGatewayId"]) {
 		detachPreviousGateway(j)
@@ -110,7 +110,8 @@ func setEndpointNames(j *job) {
 	}))...)
 }
 
-// applyEndpoint changes the lists in one call, because an endpoint needs a group, and may have one subnet in a zone.
+// applyEndpoint updates a VPC endpoint's route tables, subnets and security groups. It adds and removes them in one
+// call, because an endpoint needs at least one security group and allows only one subnet per zone.
 func applyEndpoint(j *job) {
 	have, change := j.description(nil), object{}
 	for _, name := range words("RouteTableIds SubnetIds SecurityGroupIds") {
@@ -128,7 +129,7 @@ func applyEndpoint(j *job) {
 	}
 }
 
-// applyPeering accepts a connection, as the role of the other account if the template names one.
+// applyPeering accepts a VPC peering connection, assuming PeerRoleArn if the template sets it.
 func applyPeering(j *job) {
 	const modify, option = "ModifyVpcPeeringConnectionOptions VpcPeeringConnectionId={id} ",
 		"PeeringConnectionOptions.AllowDnsResolutionFromRemoteVpc"

@@ -17,7 +17,8 @@ func naming(noun string, lines ...string) (out calls) {
 	return out
 }
 
-// identity completes the type of a role, a user or a group.
+// identity adds the calls that IAM roles, users and groups share to r. noun is "Role", "User" or "Group". See doc.go
+// for the call notation.
 func identity(noun string, r resource) *resource {
 	r.service, r.name, r.id, r.length = "iam", noun+"Name", "{"+noun+"Name}", 64
 	r.create, r.read = naming(noun, "Create% *"), naming(noun, "Get% %Name={id} > %")
@@ -198,7 +199,8 @@ const (
 	otherVersions = "ListPolicyVersions PolicyArn={id} > Versions.IsDefaultVersion=false.VersionId"
 )
 
-// addPolicyVersion deletes the oldest version if the policy has all five.
+// addPolicyVersion makes a changed PolicyDocument the default version. At IAM's limit of five versions, it first
+// deletes the oldest non-default one.
 func addPolicyVersion(j *job) {
 	if j.Previous == nil || !j.changed("PolicyDocument") ||
 		unescape(j.do(defaultVersion)) == text(j.given["PolicyDocument"]) {
@@ -211,7 +213,7 @@ func addPolicyVersion(j *job) {
 	j.do("CreatePolicyVersion PolicyArn={id} PolicyDocument SetAsDefault=true")
 }
 
-// unescape returns the text of a policy in an IAM response.
+// unescape decodes a URL-encoded policy document from an IAM response.
 func unescape(v any) string {
 	s, _ := url.PathUnescape(text(v))
 	return s

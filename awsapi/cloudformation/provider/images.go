@@ -10,11 +10,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 )
 
-// imageMap begins the public parameters by which the operator maps the images of other clouds to images of this cloud.
-// The id of an image follows, or the word default.
+// imageMap is the prefix of the public SSM parameters with which the operator maps other clouds' images to local ones.
+// It is followed by the foreign image id, or by "default".
 const imageMap = "/aws/service/aureole/image-map/"
 
-// imageHolders are the paths below the properties that may have an ImageId.
+// imageHolders lists the nested property paths that may contain an ImageId.
 const imageHolders = "LaunchTemplateData LaunchTemplateConfigs.Overrides SpotFleetRequestConfigData.LaunchSpecifications " +
 	"MixedInstancesPolicy.LaunchTemplate.Overrides"
 
@@ -23,7 +23,8 @@ var (
 	imageParameter = regexp.MustCompile(`^/aws/service/((ami-|debian/|suse/).*|.*/(ami-id|image_id))$`)
 )
 
-// published returns the image of a public parameter, or else the operator's default, or "".
+// published returns the image id that a public SSM parameter refers to, falling back to the operator's default image,
+// or "".
 func (j *job) published(parameter string) string {
 	all, err := j.provider.env.Images.ImageParameters(j.ctx)
 	j.err = cmp.Or(j.err, err)
@@ -33,8 +34,7 @@ func (j *job) published(parameter string) string {
 	return ""
 }
 
-// ownImage returns the image that stands for the ImageId of a template. An image that the account can see is never
-// replaced.
+// ownImage maps a template's ImageId to a local image id. An image that the account can see is never replaced.
 func (j *job) ownImage(given string) string {
 	if name, ok := strings.CutPrefix(given, "resolve:ssm:"); ok && imageParameter.MatchString(name) {
 		if id := j.published(name); id != "" && id == j.published("") {
@@ -56,7 +56,8 @@ func (j *job) ownImage(given string) string {
 	return cmp.Or(j.published(imageMap+strings.ToLower(given)), id)
 }
 
-// mapImages applies ownImage to a copy of the properties, and returns a sentence for each change.
+// mapImages replaces each ImageId in p using ownImage, and returns a message for each substitution. p must be a copy of
+// the properties.
 func (j *job) mapImages(p object) (changes []string) {
 	change := func(o object) any {
 		if given, ok := o["ImageId"].(string); ok {
@@ -76,8 +77,8 @@ func (j *job) mapImages(p object) (changes []string) {
 	return changes
 }
 
-// mapRootDevice renames the root device of a launch whose image is in the operator's map. Otherwise the size and the
-// encryption that the template gives to the root of the foreign image would go to a second disk.
+// mapRootDevice renames the root block device mapping to match a substituted image. Otherwise the size and encryption
+// that the template specifies for the root volume would apply to a second disk.
 func (j *job) mapRootDevice(launch object) (changes []string) {
 	devices := texts(get(launch, "BlockDeviceMappings.DeviceName"))
 	roots := slices.DeleteFunc(slices.Clone(devices), func(d string) bool { return !among(d, "/dev/sda1 /dev/xvda") })

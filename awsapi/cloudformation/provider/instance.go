@@ -38,7 +38,8 @@ type instanceProperties struct {
 	Tags                                                  []tag
 }
 
-// groups returns ids and names. Either property may have both, because the Ref of a group without a VpcId is its name.
+// groups returns the instance's security groups, as ids or names. Either property may have both, because the Ref of a
+// group without a VpcId is its name.
 func (p *instanceProperties) groups() []string {
 	return slices.Concat(p.SecurityGroupIDs, p.SecurityGroups)
 }
@@ -74,7 +75,8 @@ func instanceResource() *resource {
 	})
 }
 
-// interfacesDiffer allows for the default of DeleteOnTermination, which is true only for a new network interface.
+// interfacesDiffer reports whether the NetworkInterfaces property has changed. It accounts for DeleteOnTermination
+// defaulting to true only for a new network interface.
 func interfacesDiffer(before, after object) bool {
 	interfaces := func(p object) object {
 		byIndex := object{}
@@ -148,7 +150,8 @@ func viewInstance(_ *job, i *ec2.Instance) object {
 	}
 }
 
-// observeInstance spells the instance profile and the security groups as the template does.
+// observeInstance completes the description d for drift detection. It identifies the instance profile and security
+// groups the way the template does: by name, or by ARN or id.
 func observeInstance(j *job, d object) {
 	i, p := current[ec2.Instance](j), stored[instanceProperties](j, j.given)
 	j.detail(d, "IamInstanceProfile", func() any {

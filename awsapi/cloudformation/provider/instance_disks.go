@@ -46,8 +46,9 @@ func attachedDisk(j *job, device string) *ec2.EbsInstanceBlockDevice {
 	return nil
 }
 
-// checkLaunchDefaults rejects an update that spells out a default which the instance does not have, because its image
-// or its launch template has another value. Such an update replaces nothing, and must not pass as applied.
+// checkLaunchDefaults rejects an update that sets a launch-only property to its usual default when the instance got
+// another value from its image or launch template. Such an update triggers no replacement, so it would otherwise
+// succeed without taking effect.
 func checkLaunchDefaults(j *job) {
 	const advice = " Restore the template's value, or give the instance a new logical ID to replace it."
 	old, want := stored[instanceProperties](j, j.old), desired[instanceProperties](j)
@@ -70,7 +71,8 @@ func checkLaunchDefaults(j *job) {
 	}
 }
 
-// updateDeleteOnTermination keeps a rollback from removing a protection that was set outside of the stack.
+// updateDeleteOnTermination applies changes to the volumes' DeleteOnTermination flags. It first saves which flags are
+// off, so that a rollback does not remove protection set outside the stack.
 func (u *instanceUpdate) updateDeleteOnTermination() {
 	if !differs(u.old.BlockDeviceMappings, u.want.BlockDeviceMappings) {
 		return
@@ -121,7 +123,7 @@ func (u *instanceUpdate) deletedByDefault(device string) bool {
 		}
 		launched = true
 	}
-	if u.image() == nil { // a volume does not lose its protection on a guess
+	if u.image() == nil { // the default is unknown, so keep the current setting
 		return opt.Value(opt.Value(attachedDisk(u.job, device)).DeleteOnTermination)
 	}
 	return opt.Or(disksByDevice(u.image().BlockDeviceMappings)[device].DeleteOnTermination, launched)

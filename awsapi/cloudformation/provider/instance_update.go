@@ -25,9 +25,10 @@ type instanceUpdate struct {
 	image     func() *ec2.Image // nil if it is gone or hidden
 }
 
-// unreadableCodes are the errors of reading a source of defaults that must not stop a rollback.
+// unreadableCodes are the error codes to tolerate when looking up defaults, so that they cannot block a rollback.
 const unreadableCodes = "NotFound,Unauthorized,InvalidAMIID"
 
+// updateInstance applies the changed properties, stopping and restarting the instance if a change requires it.
 func updateInstance(j *job, old, want *instanceProperties) {
 	u := instanceUpdate{job: j, old: old, want: want}
 	u.inherited = sync.OnceValue(func() (data ec2.ResponseLaunchTemplateData) {
@@ -275,7 +276,7 @@ func (u *instanceUpdate) metadataDefaults() ec2.InstanceMetadataOptionsRequest {
 	tokens, hops := "optional", 1
 	if opt.Value(opt.Value(u.image()).ImdsSupport) == "v2.0" {
 		tokens, hops = "required", 2
-	} else if unknown || u.image() == nil { // IMDSv1 is not enabled on a guess
+	} else if unknown || u.image() == nil { // the default is unknown, so do not risk enabling IMDSv1
 		tokens = opt.Value(opt.Value(u.instance().MetadataOptions).HttpTokens)
 	}
 	inherited := opt.Value(u.inherited().MetadataOptions)

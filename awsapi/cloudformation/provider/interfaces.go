@@ -67,7 +67,7 @@ func interfaceTypes() resources {
 	}
 }
 
-// primaryAddress returns the primary address that canonical properties name, or nil.
+// primaryAddress returns the primary private IP address in a network interface's normalized properties, or nil.
 func primaryAddress(p object) any {
 	return either(get(p, "PrivateIpAddresses.Primary=true.0.PrivateIpAddress"), p["PrivateIpAddress"])
 }
@@ -77,7 +77,7 @@ func primaryAddressDiffers(before, after object) bool {
 	return old != nil && want != nil && !template.Equal(old, want)
 }
 
-// checkPrimaryAddress lets a template spell out the address that EC2 has chosen, but no other.
+// checkPrimaryAddress fails an update that specifies a primary address other than the interface's current one.
 func checkPrimaryAddress(j *job) {
 	have := text(j.now()["PrivateIpAddress"])
 	if want := primaryAddress(j.kind.canonical(j.given)); want != nil && text(want) != have {

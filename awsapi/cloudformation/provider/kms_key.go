@@ -36,7 +36,7 @@ func (p *keyProperties) validWindow() bool {
 func (t tag) forKMS() kms.Tag { return kms.Tag{TagKey: t.Key, TagValue: &t.Value} }
 
 func keyResource() *resource {
-	checkWindow := func(j *job) { // KMS itself would see the value only at the deletion
+	checkWindow := func(j *job) { // check early; KMS sees the value only when the key is deleted
 		if !desired[keyProperties](j).validWindow() {
 			j.fail("PendingWindowInDays must be between 7 and 30.")
 		}
@@ -76,7 +76,7 @@ func updateKey(j *job, old, want *keyProperties) {
 	if old.enabled() != want.enabled() {
 		j.checkpoint([]string{opt.Value(current[kms.KeyMetadata](j).KeyState)}, memoStable)
 	}
-	if slices.Contains(j.stableState(), "Disabled") { // perhaps outside of the stack
+	if slices.Contains(j.stableState(), "Disabled") { // disabled before the update, possibly outside the stack
 		want.Enabled = new(false)
 	}
 	for _, t := range missingFrom(want.Tags, old.Tags, tag.key) {
@@ -116,7 +116,7 @@ func updateKeyState(j *job, old, want *keyProperties) {
 		j.call(&kms.EnableKeyRotationRequest{KeyId: j.ID, RotationPeriodInDays: want.rotation()})
 	}
 	if !want.enabled() && (old.enabled() || rotate) {
-		failure := j.err // must not leave the key enabled
+		failure := j.err // disable the key even if an earlier call failed
 		j.err = nil
 		j.call(&kms.DisableKeyRequest{KeyId: j.ID})
 		j.err = cmp.Or(failure, j.err)

@@ -16,8 +16,8 @@ type launchTemplateProperties struct {
 }
 
 // Instances that refer to these attributes are replaced when the numbers change. So the numbers are read from EC2 only
-// once. After that, only a change of the launch template's data in the stack moves the latest version: neither the
-// version that a rollback adds, nor one that somebody has added manually.
+// once. After that, the latest version number advances only when a stack update changes the launch template's data.
+// Versions added by a rollback or by hand do not affect it.
 const (
 	latestVersionNumber  = "LatestVersionNumber"
 	defaultVersionNumber = "DefaultVersionNumber"
@@ -79,8 +79,8 @@ func createLaunchTemplate(j *job, p *launchTemplateProperties) string {
 	return opt.Value(opt.Value(created.LaunchTemplate).LaunchTemplateId)
 }
 
-// updateLaunchTemplate rolls back by adding a version with the previous data. It cannot delete the update's version,
-// which Auto Scaling groups use until their own rollback.
+// updateLaunchTemplate adds a version if the data or description has changed. A rollback also adds a version with the
+// previous data. It cannot delete the update's version, which Auto Scaling groups use until their own rollback.
 func updateLaunchTemplate(j *job, old, want *launchTemplateProperties) {
 	updateEC2Tags(j, old.Tags, want.Tags)
 	var added *ec2.LaunchTemplateVersion

@@ -53,7 +53,8 @@ func (p *Provider) Lookup(ctx context.Context, who iam.Principal, function strin
 	return v, j.err
 }
 
-// parameterTypes holds the call that describes a value of a type of parameters, or all without an item.
+// parameterTypes maps each AWS-specific parameter type to its Describe call and the response field that holds the
+// value. Without an {item}, the call lists all resources of the type.
 var parameterTypes = map[string]struct{ call, member string }{
 	"AWS::EC2::AvailabilityZone::Name":   {"ec2:DescribeAvailabilityZones ZoneNames={item} > AvailabilityZones", "ZoneName"},
 	"AWS::EC2::Image::Id":                {"ec2:DescribeImages ImageIds={item} > Images", "ImageId"},
@@ -68,6 +69,8 @@ var parameterTypes = map[string]struct{ call, member string }{
 	"AWS::SSM::Parameter::Name":          {"ssm:GetParameters Names={item} > Parameters", "Name"},
 }
 
+// ofType describes the resource that a parameter value refers to, or all resources of the parameter type if value is
+// nil.
 func (j *job) ofType(kind string, value any) any {
 	t, ok := parameterTypes[kind]
 	if !ok {
@@ -76,6 +79,7 @@ func (j *job) ofType(kind string, value any) any {
 	return j.with(value, t.call)
 }
 
+// named describes the resource that a parameter value refers to, and fails the job if it does not exist.
 func (j *job) named(kind, given string) (found any) {
 	value := given
 	if kind == "AWS::EC2::Image::Id" {
@@ -140,7 +144,7 @@ func (j *job) secret(reference string) any {
 
 var amazonBucket = regexp.MustCompile(`^(.+)\.s3(\.dualstack)?([.-][a-z0-9-]+)?\.amazonaws\.com(\.cn)?$`)
 
-// objectAt returns the object of this server that a URL names. The host is ignored unless it names a bucket, because
+// objectAt parses an S3 URL into a bucket and key on this server. The host is ignored unless it names a bucket, because
 // the server does not know all names of its endpoint.
 func objectAt(u *url.URL, domains []string) (bucket, key string) {
 	host, path := strings.ToLower(u.Hostname()), strings.TrimPrefix(u.Path, "/")

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// eachAttribute returns a call for each attribute, which is a name with a default. % stands for the name.
+// eachAttribute expands line into one call per attribute, replacing % with the attribute's name. attributes is a
+// space-separated list of Name|default. See doc.go for the call notation.
 func eachAttribute(line, attributes string) (all calls) {
 	for _, word := range words(attributes) {
 		name, _, _ := strings.Cut(word, "|")
@@ -14,7 +15,7 @@ func eachAttribute(line, attributes string) (all calls) {
 	return all
 }
 
-// allAttributes returns the words that give attributes to a new resource.
+// allAttributes returns the arguments that pass the attributes to a create call.
 func allAttributes(attributes string) (line string) {
 	for _, word := range words(attributes) {
 		name, _, _ := strings.Cut(word, "|")
@@ -115,7 +116,7 @@ func messagingTypes() resources {
 	}
 }
 
-// confirmed returns the ARN of the first subscription of a list, or nil.
+// confirmed returns the ARN of the first confirmed subscription in a list, or nil.
 func confirmed(subscriptions any) any {
 	return first(without(get(subscriptions, "SubscriptionArn"), "PendingConfirmation", ""))
 }

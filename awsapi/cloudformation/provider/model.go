@@ -34,9 +34,9 @@ import (
 	ec2 "github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// model converts the values of templates to the requests of a service.
+// model converts template values to a service's request types.
 type model struct {
-	route       string // for Router.Invoke
+	route       string // the service name for Router.Invoke
 	requests    map[string]any
 	names       map[string]string
 	unsupported map[string][]string
@@ -69,8 +69,8 @@ func (m *model) request(action string) reflect.Type {
 // otherNames maps property names to the different field names that some requests use.
 var otherNames = map[string]string{"GroupSet": "Groups", "Icmp": "IcmpTypeCode"}
 
-// field returns the member of a structure for a property. If the service lacks the member, the field has no type, and
-// harmless has the values that change nothing.
+// field returns the field of struct t that corresponds to a property. If the service does not support it, f.Type is nil
+// and harmless lists the values that are accepted because they have no effect.
 func (m *model) field(t reflect.Type, name string) (f reflect.StructField, harmless []string) {
 	if harmless, ok := m.unsupported[t.Name()+"."+name]; ok {
 		return f, harmless
@@ -82,7 +82,7 @@ func (m *model) field(t reflect.Type, name string) (f reflect.StructField, harml
 	return f, nil
 }
 
-// isHarmless reports whether all scalars in a value are empty or in a list.
+// isHarmless reports whether all scalars in a value are empty or listed in harmless.
 func isHarmless(v any, harmless []string) bool {
 	switch v := v.(type) {
 	case object:
@@ -141,7 +141,7 @@ func (m *model) assign(to reflect.Value, name string, v any) error {
 		to.Set(reflect.ValueOf(all))
 	case t.Kind() == reflect.Struct && t != reflect.TypeFor[time.Time]():
 		return m.assignMembers(to, name, v)
-	case name == "NoDevice" && t.Kind() == reflect.String: // {} in templates
+	case name == "NoDevice" && t.Kind() == reflect.String: // templates write NoDevice as {}
 	case !assignScalar(to.Addr().Interface(), text(v)):
 		return template.Invalid("The value of %s is not a valid %s.", name, cmp.Or(t.Name(), "base64 text"))
 	}
@@ -192,7 +192,7 @@ func assignScalar(to any, s string) bool {
 	return err == nil
 }
 
-// flatten adds a field of a request to a form of the Query protocol. The name begins with a dot.
+// flatten encodes v into a Query protocol form under name, which must begin with a dot.
 func (m *model) flatten(form map[string]string, name string, v reflect.Value) {
 	v = reflect.Indirect(v)
 	switch s, isScalar := scalarOf(v); {
@@ -220,7 +220,7 @@ func (m *model) flatten(form map[string]string, name string, v reflect.Value) {
 	}
 }
 
-// scalarOf returns a scalar or an absent field of an API model as the value of a template.
+// scalarOf converts a scalar or absent API field to a template value. It returns false for other fields.
 func scalarOf(v reflect.Value) (_ any, ok bool) {
 	if !v.IsValid() || (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.IsNil() {
 		return nil, true
@@ -240,7 +240,7 @@ func scalarOf(v reflect.Value) (_ any, ok bool) {
 	return nil, false
 }
 
-// valueOf returns a response as the value of a template. Absent fields are there, as nil.
+// valueOf converts an API response to a template value. Absent fields are included as nil.
 func valueOf(v reflect.Value) any {
 	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
 		v = v.Elem()

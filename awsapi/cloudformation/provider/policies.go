@@ -19,7 +19,8 @@ const (
 	handleType    = "AWS::CloudFormation::WaitConditionHandle"
 
 	longestWait = 12 * time.Hour
-	// memoSettled is the step whose resource is ready, except for what its policies demand.
+	// memoSettled is the Memo key that records the id of a step whose resource is ready, so that only its
+	// CreationPolicy or UpdatePolicy remains to be satisfied.
 	memoSettled = "settled"
 )
 
@@ -40,7 +41,8 @@ func (p *Provider) step(kind *resource, f func(*job)) stack.Step {
 	}
 }
 
-// withPolicies makes a declared type obey its CreationPolicy and its UpdatePolicy, and adds the remarks to its events.
+// withPolicies makes a declared type obey its CreationPolicy and its UpdatePolicy, and adds explanatory status reasons
+// to its events.
 func (p *Provider) withPolicies(name string, kind *resource, t *stack.Type) *stack.Type {
 	apply, replaces := t.Apply, t.Replaces
 	t.Apply = p.step(kind, func(j *job) {
@@ -72,7 +74,7 @@ func (p *Provider) withPolicies(name string, kind *resource, t *stack.Type) *sta
 	return t
 }
 
-// remark adds sentences to the event that ends the step.
+// remark appends sentences to the status reason of the step's final stack event.
 func (j *job) remark(sentences ...string) {
 	for _, s := range sentences {
 		if !strings.Contains(j.Remark, s) {
@@ -91,7 +93,8 @@ func (j *job) remarkOnEndpoint() {
 	}
 }
 
-// A form says which values a member of a declaration may have. If members is not nil, the value is an object.
+// A form is a validation rule for a template value. If members is not nil, the value must be an object with only those
+// fields.
 type form struct {
 	members  map[string]form
 	fits     func(any) bool
@@ -116,7 +119,7 @@ func between(least, most int) form {
 
 var isoDuration = regexp.MustCompile(`^PT(\d{1,5}H)?(\d{1,5}M)?(\d{1,5}S)?$`)
 
-// duration returns a duration of ISO 8601, such as PT5M, or a default.
+// duration parses an ISO 8601 duration such as PT5M. It returns otherwise if v is not valid.
 func duration(v any, otherwise time.Duration) time.Duration {
 	d, err := time.ParseDuration(strings.ToLower(strings.TrimPrefix(text(v), "PT")))
 	if err != nil || !isoDuration.MatchString(text(v)) {
@@ -199,7 +202,7 @@ func texts(v any) (all []string) {
 	return all
 }
 
-// except returns the texts that are not in another list.
+// except returns the elements of all that are not in others.
 func except(all, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(others, s) })
 }

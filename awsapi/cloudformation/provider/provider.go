@@ -21,7 +21,7 @@ type Provider struct {
 	env    awsapi.Environment
 	stacks *stack.Service // for signals
 
-	// These are made at their first use.
+	// These are built lazily.
 	models func() map[string]*model
 	types  func() map[string]*stack.Type
 }
@@ -55,14 +55,15 @@ func (p *Provider) allTypes() map[string]*stack.Type {
 		r.ID = generatedName(r, 128)
 		return nil
 	}
-	all := map[string]*stack.Type{"AWS::CDK::Metadata": {Create: name}} // at AWS, only statistics read it
+	all := map[string]*stack.Type{"AWS::CDK::Metadata": {Create: name}} // AWS uses it only for usage statistics
 	for name, r := range p.declarations() {
 		all[name] = p.withPolicies(name, r, p.typeOf(r))
 	}
 	maps.Copy(all, p.waitTypes())
 	maps.Copy(all, p.cdkTypes())
 	all[customType] = p.customResource()
-	all["AWS::IAM::User"].SecureStringProperty = "LoginProfile" // the other types of AWS's list are not served
+	// The other types that accept ssm-secure references in AWS are unsupported.
+	all["AWS::IAM::User"].SecureStringProperty = "LoginProfile"
 	return all
 }
 
@@ -81,7 +82,8 @@ func (p *Provider) Publish(ctx context.Context, who iam.Principal, topic, subjec
 	return err
 }
 
-// Invoke is awshttp.Router.Invoke for a step. The reason of its error is the service's code.
+// Invoke calls a service action as the stack's principal. If the call fails, the error's Reason is the service's error
+// code.
 func (p *Provider) Invoke(ctx context.Context, r *stack.Request, service, action string, input any) (any, error) {
 	caller := awshttp.Caller{
 		Who: r.Who, Origin: httpd.Origin{Secure: true}, UserAgent: stack.Principal, Keys: r.Who.Facts.Conditions(),

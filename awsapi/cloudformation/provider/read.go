@@ -9,9 +9,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// describe returns the first result of resource.read, or nil if the resource is gone.
+// describe returns the resource's current description, normally from the first call in resource.read, or nil if the
+// resource is gone. The result is cached.
 func (j *job) describe() object {
-	// a call with {now} must not overwrite these
+	// describe can run in the middle of another call, to expand {now}, so preserve that call's state.
 	defer func(result, items any) { j.result, j.items = result, items }(j.result, j.items)
 	j.try("NotFound", func() {
 		switch kind := j.kind; {
@@ -40,7 +41,8 @@ func (j *job) now() object {
 	return d
 }
 
-// description returns the results of resource.read and of some more calls, with resource.view.
+// description returns the resource's full description. It adds the results of the as= calls in more and resource.read,
+// and then applies the field mappings in resource.view.
 func (j *job) description(more calls) object {
 	d := copyOf(j.now())
 	for _, line := range append(more, j.kind.read...) {
@@ -63,7 +65,7 @@ func (j *job) description(more calls) object {
 	return d
 }
 
-// setAttributes sets the attributes, and returns the description.
+// setAttributes sets the resource's Ref and Fn::GetAtt values from its description, which it returns.
 func (j *job) setAttributes(more ...string) object {
 	d := j.description(more)
 	if j.err != nil {
@@ -80,8 +82,8 @@ func (j *job) setAttributes(more ...string) object {
 	return d
 }
 
-// observed returns the properties for drift. A property that agrees with its derived form is returned as the template
-// has it.
+// observed returns the resource's actual properties for drift detection. A property that matches the template after
+// conversion by resource.derive is returned as written in the template.
 func (j *job) observed() object {
 	var details calls
 	for _, line := range j.kind.details {
@@ -146,8 +148,8 @@ func pruned(v any) any {
 	return v
 }
 
-// onlyGiven removes the items that the template does not name from a list of a description. It is for lists to which
-// defaults or other resources add.
+// onlyGiven filters the list d[name] down to the items that the template declares, matched by key. It is for lists that
+// also hold defaults or items added by other resources.
 func (j *job) onlyGiven(d object, name, key string) {
 	d[name] = without(d[name], without(d[name], j.given[name], key), key)
 }

@@ -10,13 +10,15 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// The memo of a record set or of a group has a key for each DNS record that the resource owns; see recordKey.
+// The Memo (persistent state) of a RecordSet or RecordSetGroup has one key for each DNS record that the resource owns;
+// see recordKey.
 
 const (
 	recordType    = "AWS::Route53::RecordSet"
 	recordMembers = "Name Type SetIdentifier Weight Failover MultiValueAnswer TTL ResourceRecords AliasTarget " +
 		"HealthCheckId"
-	// ifClaimed is the value in the memo for a record that the resource owns only if it has won the claim.
+	// ifClaimed is the Memo value for a record that the resource owns only if it also holds the record's claim, an
+	// exclusive reservation (see stack.Claim).
 	ifClaimed = "claimed"
 )
 
@@ -91,7 +93,8 @@ func recordKey(zone string, p object) string {
 
 func recordClaim(key string) string { return stack.Claim(recordType, key) }
 
-// reserveRecords makes the resource the owner of records that do not exist, and waits until that is committed.
+// reserveRecords claims the records that the resource does not own yet, and waits for the claims to commit. It fails if
+// one of those records already exists.
 func reserveRecords(j *job, keys []string) {
 	for key, state := range j.Memo {
 		if state == ifClaimed && !slices.Contains(j.Claims, recordClaim(key)) {
@@ -157,17 +160,20 @@ func applyRecords(j *job, wanted object, previous any) {
 	j.Claims = except(j.Claims, opt.Map(obsolete, recordClaim))
 }
 
-// recordBatches returns one batch, which Route 53 applies atomically, unless the changes exceed its limits. Even then
-// the changes of a name stay together, because resolvers cache the absence of a name.
+// recordBatches groups changes into batches. There is a single batch, which Route 53 applies atomically, unless the
+// changes exceed its limits. Even then the changes to one name stay together, because resolvers cache the absence of a
+// name.
 func recordBatches(byName map[string][]any) (batches [][]any) {
 	const maxValues, maxCharacters = 1000, 32_000
 	names := template.Names(byName)
 	aliases := func(name string) int { return min(1, len(list(get(byName[name], "ResourceRecordSet.AliasTarget")))) }
-	slices.SortStableFunc(names, func(a, b string) int { return aliases(a) - aliases(b) }) // an alias needs its target
+	// Alias targets must be created first.
+	slices.SortStableFunc(names, func(a, b string) int { return aliases(a) - aliases(b) })
 	freeValues, freeCharacters := 0, 0
 	for _, name := range names {
 		values, characters := 0, 0
-		for _, change := range slices.Concat(byName[name], list(get(byName[name], "Action=UPSERT"))) { // counts twice
+		// An UPSERT counts twice.
+		for _, change := range slices.Concat(byName[name], list(get(byName[name], "Action=UPSERT"))) {
 			records := get(change, "ResourceRecordSet.ResourceRecords")
 			data := texts(either(get(records, "Value"), records))
 			values += max(1, len(data))
@@ -184,7 +190,7 @@ func recordBatches(byName map[string][]any) (batches [][]any) {
 	return batches
 }
 
-// domainName returns one spelling of a name. Route 53 shows unusual characters in octal.
+// domainName normalizes a DNS name: lowercase, with a trailing dot, and with Route 53's octal escapes decoded.
 func domainName(v any) string {
 	name := text(v)
 	if plain, err := strconv.Unquote(`"` + name + `"`); err == nil {
@@ -204,7 +210,7 @@ func recordOf(p object) object {
 	return record
 }
 
-// zoneOf returns the id of the zone that properties name by its id or its name.
+// zoneOf returns the hosted zone id for the HostedZoneId or HostedZoneName in p.
 func zoneOf(j *job, p object) string {
 	if !isEmpty(p["HostedZoneId"]) {
 		return after(p["HostedZoneId"], "/")

@@ -12,12 +12,12 @@ import (
 // property that AWS's schema lists as create-only or conditionally create-only can cause one, and only if its meaning
 // changes. Any other change is made in place, or fails.
 
-// conditions say for some paths whether a change needs a replacement; nil means never. A function gets canonical
-// properties that differ at its path. If it allows a change in place, it must allow the reverse too: otherwise the
-// rollback would replace the resource.
+// conditions maps property paths to functions that report whether a change needs a replacement; nil means never. A
+// function gets canonical properties that differ at its path. If it allows a change in place, it must allow the reverse
+// too: otherwise the rollback would replace the resource.
 type conditions map[string]func(before, after object) bool
 
-// inPlace returns conditions by which some paths never need a replacement.
+// inPlace returns conditions under which the given paths never require replacement.
 func inPlace(paths string) conditions {
 	c := conditions{}
 	for _, path := range words(paths) {
@@ -26,6 +26,8 @@ func inPlace(paths string) conditions {
 	return c
 }
 
+// bindReplacement precomputes the property paths that can cause a replacement, and the default values used to compare
+// them.
 func (kind *resource) bindReplacement() {
 	for _, path := range slices.Concat(kind.schema["create-only"], kind.schema["conditional"]) {
 		condition, decided := kind.replaceIf[path]
@@ -55,8 +57,8 @@ func (kind *resource) needsReplacement(property string, before, after *stack.Spe
 	})
 }
 
-// canonical returns a copy of properties in which equal meanings have equal spellings. It omits defaults, empty values,
-// and the unsupported fields that are accepted because they have no effect.
+// canonical returns a normalized copy of properties, so that equivalent values compare equal. It omits defaults, empty
+// values, and the unsupported fields that are accepted because they have no effect.
 func (c *coverage) canonical(properties object) object {
 	return copyOf(c.canonicalValue("", properties))
 }
@@ -117,8 +119,8 @@ func (j *job) checkUpdate() {
 	}
 }
 
-// checkFixed rejects an update of properties that can neither change nor replace the resource. The rollback of such an
-// update passes.
+// checkFixed rejects an update of properties that support neither an in-place change nor replacement. The rollback of
+// such an update is allowed.
 func (j *job) checkFixed() {
 	fixed := func(p object) string {
 		values := object{}

@@ -15,43 +15,46 @@ import (
 
 type resources map[string]*resource
 
-// resource declares a type. Strings that hold lists have spaces between their items.
+// resource declares a CloudFormation resource type, using the call and expression notation in doc.go. String fields
+// that hold lists are space-separated.
 type resource struct {
 	service string
-	name    string // the property that is generated if it is absent
+	name    string // the name property, whose value is generated if absent
 	length  int    // maximum length of a generated name; 0 means 128
 	tags    string // the property with the tags, if it is not Tags
 
-	// A type has one of these, by which a resource is found if the result of its creation is lost.
-	id     string         // the physical id, as a text with expressions
-	newID  func() string  // makes an id for package preset
+	// Each type sets one of the following, so that a resource can be found again if its create response is lost.
+	id     string         // an expression for the physical id
+	newID  func() string  // generates the id in advance; package preset passes it to the service
 	find   string         // a call whose result is the id
 	locate func(*job) any // like find
-	tagged string         // EC2's name of the type; the resource is found by the tags of its stack
+	tagged string         // the EC2 resource type; the resource is found by its stack tags
 
-	unique string // with find or locate: a text with expressions that no two resources share
+	unique string // with find or locate: an expression whose value is unique to the resource
 
-	unchecked bool   // nothing that existed before can be found, or else a rollback restores it
+	unchecked bool   // skip the check for an existing resource: none can be found, or a rollback restores it
 	former    string // a call before the creation, whose result a rollback restores
 	create    calls  // the last result is the id, unless that is known before
-	// An update is called if it uses a property that has changed. It is called after the creation too, if it uses a
-	// property that create does not. It must be safe to repeat.
+	// An update call runs if a property that it uses has changed. It also runs after creation if it uses a property
+	// that create does not. It must be idempotent.
 	update  calls
 	remove  calls
-	read    calls  // the first result is the description, whose fields are the attributes and the observed properties
-	details calls  // like read, but only for drift, and only if the template has the property after as=
-	view    string // members of the description, as in a call; expressions begin in the description; Ref is the Ref
-	state   string // the path of the state in the description
+	read    calls // the first result is the description, whose fields are the attributes and the observed properties
+	details calls // like read, but only for drift, and only if the template has the property after as=
+	// Extra description fields, written as call arguments and evaluated against the description; Ref sets the Ref
+	// value.
+	view  string
+	state string // the path of the state in the description
 
-	imported   string // makes the id from the identifier of an import; "-" if there is no import
-	attributes string // besides the read-only properties
+	imported   string // an expression that maps an import identifier to the id; "-" if import is unsupported
+	attributes string // Fn::GetAtt attributes in addition to the read-only properties
 	volatile   string // see stack.Type
 	live       string
 	defaults   string // PATH=VALUE, where the schema lacks the default of a property that cannot change in place
 	immutable  string // properties of a typed resource that no update can change
 	handled    string // properties that the functions below use, also in updates
 	hints      string // properties that are accepted without an effect
-	refused    string // paths, each perhaps with = and the value that is allowed; also attributes
+	refused    string // unsupported property paths and attributes; PATH=VALUE allows that one value
 
 	// replaceIf decides whether changing a conditionally create-only property requires replacement. It can also exempt
 	// create-only ones.
@@ -80,18 +83,19 @@ type resource struct {
 	coverage
 }
 
-// Keys of stack.State.Memo.
+// Keys of stack.State.Memo, the per-resource state that persists between steps.
 const (
 	memoID      = "id"      // ID that the resource will have
-	memoSecret  = "secret"  // memo secret of a new access key or key pair
+	memoSecret  = "secret"  // the secret of a new access key or key pair
 	memoOthers  = "others"  // ids of earlier resources with the same tags
 	memoFormer  = "former"  // see resource.former
-	memoApplied = "applied" // the step that has made all its changes, and only waits
+	memoApplied = "applied" // id of the step that has made all its changes and is only waiting
 	memoDeleted = "deleted" // the same, for a deletion
 	memoShared  = "shared"  // present if the resource belongs to another, and so is not deleted
-	memoFixed   = "fixed"   // hash of the properties that cannot change, after an update has tried that
+	memoFixed   = "fixed"   // hash of the immutable properties, saved when an update tries to change them
 )
 
+// typeOf builds the stack.Type that executes a resource declaration.
 func (p *Provider) typeOf(kind *resource) *stack.Type {
 	step := func(f func(*job)) stack.Step {
 		return func(ctx context.Context, r *stack.Request) error {
@@ -146,7 +150,8 @@ func deleteFirst(t *stack.Type) { t.DeleteFirst = true }
 
 func (kind *resource) readable() bool { return kind.read != nil || kind.describe != nil }
 
-// generatedName returns a name of AWS's form, which is the same for the life of a physical resource.
+// generatedName returns a name in AWS's format, STACK-LOGICALID-SUFFIX. It is stable for the life of a physical
+// resource.
 func generatedName(r *stack.Request, length int) string {
 	left := length - 14
 	prefix := r.Stack.Name[:min(len(r.Stack.Name), max(left/2, left-len(r.LogicalID)))]
@@ -188,7 +193,7 @@ func stackTags(spec *stack.Spec) (all []any) {
 }
 
 // reset restores the defaults of the properties that an update has removed. Each word of defaults is PATH=VALUE. It is
-// for defaults that a request must not have in other cases.
+// for defaults that must not be sent otherwise.
 func (j *job) reset(p object, defaults string) {
 	for _, word := range words(defaults) {
 		path, value, _ := strings.Cut(word, "=")
@@ -206,7 +211,8 @@ func tagCalls(tag, untag, subject string) calls {
 	}
 }
 
-// ec2Resource completes a type of EC2 that has tags. The calls that it lacks are named after noun.
+// ec2Resource completes the declaration of a taggable EC2 type. It adds the tagging calls, and derives any missing
+// create, read and remove calls from noun.
 func ec2Resource(noun, tagged string, r resource) *resource {
 	usual := func(given calls, line string) calls {
 		if given != nil {

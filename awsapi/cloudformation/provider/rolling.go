@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	// launchProperties are the properties of a group that only new instances get.
+	// launchProperties are the Auto Scaling group properties that affect only newly launched instances.
 	launchProperties = "LaunchConfigurationName LaunchTemplate MixedInstancesPolicy PlacementGroup VPCZoneIdentifier"
 	memoRollout      = "rollout"
 	thisGroup        = " AutoScalingGroupName={id} "
 )
 
-// rollout is the state of a group's update.
+// rollout is the persistent state of an Auto Scaling group's rolling update.
 //
-// The server may die between a call and the commit of this state. So a change is first noted here, and made only when
-// the step is called again. Making it twice does no harm.
+// The server may crash between an API call and the commit of this state. So each change is recorded here first, and
+// applied the next time the step runs. Changes are idempotent.
 type rollout struct {
 	remnants
 	Step string
 
 	Old    []string // instances to replace
-	Known  []string // instances that the update does not wait for, or no longer
-	Judged int      // new instances
+	Known  []string // instances that the update is not waiting for
+	Judged int      // number of new instances evaluated so far
 	Failed int      // how many of them sent no success signal
 
-	// of the current batch
+	// State of the current batch.
 	Grow    int           // the desired capacity to set
 	Batch   []string      // instances to terminate
 	Awaited []string      // new instances, once they are in service
@@ -53,7 +53,7 @@ type remnants struct {
 type roller struct {
 	*job
 	rollout
-	policy any // AutoScalingRollingUpdate; in a rollback that of the previous template, as in AWS
+	policy any // AutoScalingRollingUpdate; in a rollback the previous template's, as in AWS
 }
 
 // updateGroup applies the UpdatePolicy. settle updates the group itself, and reports whether that is done.
@@ -79,7 +79,7 @@ func (j *job) updateGroup(settle func() bool) {
 	if j.err == nil {
 		r.finish()
 	} else if failure := j.err; !errors.Is(failure, stack.ErrPending) && errs.KindOf(failure) == errs.Invalid {
-		j.err = nil // no rollback may follow
+		j.err = nil // resume processes now, since a rollback might not follow
 		r.onProcesses("ResumeProcesses")
 		j.err = failure
 	}
@@ -91,7 +91,7 @@ func (r *roller) onProcesses(action string) {
 	}
 }
 
-// members returns the instances that are in service or on their way there.
+// members returns the instances that are in service or pending.
 func (r *roller) members() []any {
 	return slices.DeleteFunc(slices.Clone(list(r.now()["Instances"])), func(m any) bool {
 		return !inService(m) && !strings.HasPrefix(text(get(m, "LifecycleState")), "Pending")
@@ -140,7 +140,7 @@ func (r *roller) plan() {
 	r.rollout = rollout{remnants: r.remnants, Step: r.StepID, Known: ids}
 	switch {
 	case !r.relaunches():
-	case r.Launch == launchHash(r.given): // the way back
+	case r.Launch == launchHash(r.given): // returning to the original launch properties
 		r.Old = except(ids, r.Former)
 	case !r.RollingBack: // otherwise the update has failed before it changed anything
 		r.Old, r.Former, r.Launch = ids, ids, launchHash(r.old)
@@ -219,7 +219,7 @@ func (r *roller) changeMembers() {
 	left := capacityOf(old)
 	for _, m := range old {
 		if slices.Contains(r.Batch, idOf(m)) {
-			// The instances that the update has added are the replacements of the last ones.
+			// The extra instances launched for the update replace the last old ones, so those decrement the capacity.
 			last := r.Desired != nil && r.desired()-left >= r.usualCapacity()
 			r.with(object{"InstanceId": idOf(m), "ShouldDecrementDesiredCapacity": last},
 				"TerminateInstanceInAutoScalingGroup *=item")
@@ -231,6 +231,7 @@ func (r *roller) changeMembers() {
 	}
 }
 
+// usualCapacity returns the desired capacity from before the update raised it, clamped to the group's size limits.
 func (r *roller) usualCapacity() int {
 	return min(max(*r.Desired, number(r.now()["MinSize"])), number(r.now()["MaxSize"]))
 }
@@ -309,8 +310,8 @@ func (r *roller) judgeBatch() {
 	}
 }
 
-// planBatch chooses the next instances, or raises the capacity if MinInstancesInService would not be left. A rollback
-// first takes the instances that have failed.
+// planBatch chooses the next instances to terminate, or raises the capacity if that would violate
+// MinInstancesInService. A rollback replaces failed instances first.
 func (r *roller) planBatch(old []any) {
 	suspects := slices.DeleteFunc(slices.Clone(old), func(m any) bool {
 		return inService(m) && !slices.Contains(r.Suspects, idOf(m))
@@ -350,7 +351,7 @@ func (r *roller) finish() {
 	if r.Simulated {
 		r.remark(simulatedRemark)
 	}
-	kept := remnants{Launch: r.Launch, Former: r.Former} // another resource may still fail
+	kept := remnants{Launch: r.Launch, Former: r.Former} // needed for a rollback if another resource fails
 	if r.Launch == launchHash(r.given) {
 		kept = remnants{}
 	}

@@ -10,7 +10,7 @@ import (
 func scalingTypes() resources {
 	const (
 		group = " AutoScalingGroupName={id} "
-		// Auto Scaling has no code of its own for a group that is gone.
+		// Auto Scaling reports a missing group as a generic ValidationError.
 		absent       = " ignore=ValidationError "
 		hookDefaults = " HeartbeatTimeout=3600 DefaultResult=ABANDON NotificationTargetARN= "
 		tag          = " Tags.ResourceId={id} Tags.ResourceType=auto-scaling-group Tags.Key={item.Key} "
@@ -19,7 +19,7 @@ func scalingTypes() resources {
 		"AWS::AutoScaling::AutoScalingGroup": {
 			service: "autoscaling", name: "AutoScalingGroupName", id: "{AutoScalingGroupName}", state: "Status",
 			derive: deriveGroup, settle: awaitCapacity, observe: observeGroup,
-			// The UpdatePolicy decides about these; see withPolicies.
+			// The UpdatePolicy determines whether these replace the group; see withPolicies.
 			replaceIf: inPlace("LaunchConfigurationName LaunchTemplate MixedInstancesPolicy VPCZoneIdentifier"),
 			view:      "Cooldown={DefaultCooldown} -TrafficSources",
 			create:    calls{"CreateAutoScalingGroup * DefaultCooldown={Cooldown}"},

@@ -15,7 +15,7 @@ import (
 //go:embed schemas.txt
 var schemaText string
 
-// schema holds the lines of a type in schemas.txt, by their first words.
+// schema holds one resource type's lines from schemas.txt, keyed by their first word.
 type schema map[string][]string
 
 func readSchemas() map[string]schema {
@@ -31,7 +31,7 @@ func readSchemas() map[string]schema {
 	return all
 }
 
-// members returns the names at a path, which is empty for the properties themselves.
+// members returns the field names at a property path. The empty path yields the top-level properties.
 func (s schema) members(path string) []string { return s[cmp.Or(path, "properties")] }
 
 func join(path, name string) string { return strings.TrimPrefix(path+"."+name, ".") }
@@ -45,16 +45,17 @@ func propertyOf(path string) string {
 // coverage describes how each property is handled. It is derived from the schema, the calls and the API models.
 type coverage struct {
 	schema         schema
-	supported      map[string]bool     // paths
+	supported      map[string]bool     // keyed by property path
 	harmless       map[string][]string // values that an unsupported path may have
-	createUses     []string            // properties
-	updateUses     [][]string          // for each call of resource.update
-	replacing      []string            // paths
+	createUses     []string            // properties that the create calls use
+	updateUses     [][]string          // properties that each resource.update call uses
+	replacing      []string            // property paths whose change can force a replacement
 	defaultValues  map[string]string   // keyed by path
 	fixed          []string            // properties that no update can change
 	attributeNames []string
 }
 
+// bind computes the resource type's coverage by matching its calls against the schema and the API models.
 func (kind *resource) bind(s schema, models map[string]*model) {
 	kind.coverage = coverage{schema: s, supported: map[string]bool{}, harmless: map[string][]string{}}
 	if slices.Contains(s.members(""), "Tags") {
@@ -126,7 +127,7 @@ func (kind *resource) bindCall(line string, models map[string]*model) (uses []st
 	return uses
 }
 
-// pathsIn returns the paths of the expressions in a text. items is the property for which {item} stands.
+// pathsIn returns the paths of the expressions in s. items is the list property that {item} refers to.
 func pathsIn(s, items string) (paths []string) {
 	for _, e := range expression.FindAllString(s, -1) {
 		path, _, _ := strings.Cut(strings.TrimPrefix(e[1:len(e)-1], "changed."), "|")
@@ -138,7 +139,7 @@ func pathsIn(s, items string) (paths []string) {
 	return paths
 }
 
-// structIn returns the structure that a type points to or lists, or nil.
+// structIn returns the struct type behind any pointers and slices in t, or nil.
 func structIn(t reflect.Type) reflect.Type {
 	for t != nil && (t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice) {
 		t = t.Elem()
@@ -149,7 +150,8 @@ func structIn(t reflect.Type) reflect.Type {
 	return t
 }
 
-// typeAt returns the type at a path of a request, or nil if the request lacks the path. Maps and texts take any path.
+// typeAt returns the type at a path of a request, or nil if the request lacks the path. Maps and strings accept any
+// subpath.
 func (m *model) typeAt(t reflect.Type, path string) reflect.Type {
 	for name := range strings.SplitSeq(path, ".") {
 		if structIn(t) != nil {
@@ -160,8 +162,8 @@ func (m *model) typeAt(t reflect.Type, path string) reflect.Type {
 	return t
 }
 
-// support marks a path, and the paths below it for which a type has fields. Any type but a structure accepts all
-// subpaths.
+// support marks a path as supported, along with the subpaths for which t has fields. Any type but a structure accepts
+// all subpaths.
 func (c *coverage) support(path string, m *model, t reflect.Type) {
 	for i, letter := range path + "." {
 		if letter == '.' {
@@ -179,9 +181,10 @@ func (c *coverage) support(path string, m *model, t reflect.Type) {
 	}
 }
 
-// maxItems limits all lists of a resource together, and so the calls of one step.
+// maxItems limits the total number of list items in a resource, and therefore the API calls in one step.
 const maxItems = 2000
 
+// check reports a resource's unknown, unsupported and missing properties.
 func (c *coverage) check(_ *template.Template, _ string, spec *stack.Spec) (problems []template.Problem) {
 	refuse := func(at []string, message string) {
 		problems = append(problems, template.Problem{Path: slices.Clone(at), Message: message})

@@ -21,7 +21,7 @@ func secretTypes() resources {
 		"AWS::SSM::Parameter": {
 			service: "ssm", name: "Name", id: "{Name}", attributes: "Type Value", view: "Arn={ARN}",
 			derive: func(j *job, p object) {
-				if isEmpty(j.Properties["Name"]) { // a name must not begin with aws or ssm, as that of a stack may
+				if isEmpty(j.Properties["Name"]) { // omit the stack name, which may begin with the reserved aws or ssm
 					p["Name"] = "CFN-" + j.LogicalID + "-" + after(p["Name"], "-")
 				}
 			},
@@ -88,7 +88,7 @@ func secretVersion(j *job, stage string) string {
 }
 
 // generateSecret creates a version with a random password. The version's id begins with the hash of the options, so
-// that a rollback finds the password that it had, instead of generating a third one.
+// that a rollback can restore the earlier password, instead of generating a third one.
 func generateSecret(j *job) {
 	options := j.given["GenerateSecretString"]
 	stable := j.stableState()
@@ -99,7 +99,7 @@ func generateSecret(j *job) {
 	current, previous := secretVersion(j, "AWSCURRENT"), secretVersion(j, "AWSPREVIOUS")
 	const restore = "UpdateSecretVersionStage SecretId={id} VersionStage=AWSCURRENT *=item"
 	if len(stable) > 0 {
-		// A version that the stack has not written, such as that of a rotation, stays.
+		// Keep a current version that the stack did not write, such as one from a rotation.
 		if current != stable[0] && stackVersion.MatchString(current) {
 			j.with(object{"MoveToVersionId": stable[0], "RemoveFromVersionId": current}, restore)
 		}

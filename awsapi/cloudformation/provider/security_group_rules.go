@@ -28,7 +28,7 @@ const (
 
 func (d direction) property() string { return "SecurityGroup" + string(d) }
 
-// rule is a security group rule in one spelling, whether it comes from a template or from EC2.
+// rule is a security group rule in normalized form, whether it comes from a template or from EC2.
 type rule struct {
 	direction                     direction
 	protocol, fromPort, toPort    string
@@ -99,7 +99,7 @@ func describedRule(r ec2.SecurityGroupRule) rule {
 	})
 }
 
-// identity is equal for rules that EC2 takes for duplicates.
+// identity returns a key that is equal for rules that EC2 considers duplicates.
 func (r rule) identity() string {
 	return hash([]string{
 		string(r.direction), r.protocol, cmp.Or(r.fromPort, "-1"), cmp.Or(r.toPort, "-1"),
@@ -112,7 +112,7 @@ func byPeer(rules []rule) (split []rule) {
 	for _, r := range rules {
 		peers := []rule{{ipv4: r.ipv4}, {ipv6: r.ipv6}, {prefixList: r.prefixList}, {group: r.group}}
 		peers = slices.DeleteFunc(peers, func(peer rule) bool { return peer == rule{} })
-		if len(peers) == 0 { // for EC2 to judge
+		if len(peers) == 0 { // let EC2 validate it
 			split = append(split, r)
 		}
 		for _, peer := range peers {
@@ -246,8 +246,8 @@ func ruleResource(d direction) *resource {
 	return t.resource(declared)
 }
 
-// createIngressRule lets a rule repeat one that a group of the same stack has inline, as AWS does. Any other duplicate
-// fails, because its owner could remove the rule at any time.
+// createIngressRule adds a standalone ingress rule. As in AWS, it may duplicate an inline rule of a group in the same
+// stack. Any other duplicate fails, because its owner could remove the rule at any time.
 func createIngressRule(j *job, p *ruleProperties) (id string) {
 	name, want := cmp.Or(p.GroupID, p.GroupName), inbound.rule(*p)
 	if !j.try("Duplicate", func() { id = inbound.authorize(j, name, want) }) {
@@ -268,7 +268,8 @@ func createIngressRule(j *job, p *ruleProperties) (id string) {
 	return ""
 }
 
-// findDefaultRule records the group's default rule. As in AWS, the group loses it to the first egress rule.
+// findDefaultRule records the id of the group's default allow-all egress rule. As in AWS, the first explicit egress
+// rule replaces it.
 func findDefaultRule(j *job) {
 	for _, r := range findRules(j, where("group-id", desired[ruleProperties](j).GroupID)) {
 		if describedRule(r) == defaultRules()[0] && len(r.Tags) == 0 {
@@ -291,7 +292,7 @@ func revokeDefaultRule(j *job, p *ruleProperties) {
 	}
 }
 
-// restoreDefaultRule acts only in the rollback of the creation that has removed the default rule.
+// restoreDefaultRule puts the default egress rule back, but only when rolling back the creation that removed it.
 func restoreDefaultRule(j *job, group string) {
 	if j.Memo[memoFormer] != "" && j.undoing() {
 		j.try("Duplicate", func() { outbound.authorize(j, group, defaultRules()[0]) })

@@ -77,7 +77,8 @@ func findSecurityGroups(j *job, filters []ec2.Filter) []ec2.SecurityGroup {
 	return fetch[ec2.DescribeSecurityGroupsResult](j, request).SecurityGroups
 }
 
-// groupResolver returns a function that gives the id for the name of a VPC's group, and any other text as it is.
+// groupResolver returns a function that maps the name of a security group in vpc to its id. Other strings are returned
+// unchanged.
 func groupResolver(j *job, vpc *string) func(string) string {
 	groups := sync.OnceValue(func() []ec2.SecurityGroup {
 		return findSecurityGroups(j, where("vpc-id", opt.Value(vpc)))
@@ -103,7 +104,7 @@ func requireGroupIDs(j *job, vpc *string, groups []string) []string {
 	return ids
 }
 
-// inlineRules returns the rules that properties give to the group of the job.
+// inlineRules returns the ingress and egress rules declared in p, with peer group names resolved to ids.
 func inlineRules(j *job, p *securityGroupProperties) []rule {
 	rules := slices.Concat(opt.Map(p.SecurityGroupIngress, inbound.rule), opt.Map(p.SecurityGroupEgress, outbound.rule))
 	resolve := groupResolver(j, current[ec2.SecurityGroup](j).VpcId)
@@ -115,17 +116,19 @@ func inlineRules(j *job, p *securityGroupProperties) []rule {
 	return rules
 }
 
-// actualRules returns the identities of the rules that the group of the job has.
+// actualRules returns rule.identity for each rule that the security group currently has.
 func actualRules(j *job) []string {
 	g := current[ec2.SecurityGroup](j)
 	return opt.Map(slices.Concat(inbound.rules(g.IpPermissions), outbound.rules(g.IpPermissionsEgress)), rule.identity)
 }
 
-// A template does not say which rules its group has. Without inline egress rules, the group may have the default rules
-// that allow all traffic, or may have lost them to a SecurityGroupEgress resource or to an earlier update. So an update
-// commits the identities of the actual rules before it changes any, and its rollback returns to those.
+// A template does not fully determine which rules its group has. Without inline egress rules, the group may have the
+// default rules that allow all traffic, or may have lost them to a SecurityGroupEgress resource or to an earlier
+// update. So an update commits the identities of the actual rules before it changes any, and its rollback returns to
+// those.
 //
-// memoStepRules is the checkpoint before the last update. It is kept until that update has succeeded or is reverted.
+// memoStepRules is the Memo key for the rules saved before the last update. It is kept until that update has succeeded
+// or is reverted.
 const memoStepRules = "step rules"
 
 func updateSecurityGroup(j *job, old, want *securityGroupProperties) {
@@ -153,7 +156,8 @@ func applyRules(j *job, old, want *securityGroupProperties) {
 	changeRules(j, added, missingFrom(rules, before, rule.identity))
 }
 
-// remainingDefaultRules omits an equal rule that is a resource of its own.
+// remainingDefaultRules returns the default egress rules that the group still has. It omits an identical rule that a
+// standalone SecurityGroupEgress resource owns.
 func remainingDefaultRules(j *job) []rule {
 	actual := actualRules(j)
 	remaining := slices.DeleteFunc(defaultRules(), func(r rule) bool { return !slices.Contains(actual, r.identity()) })
@@ -210,11 +214,12 @@ func changeRules(j *job, added, removed []rule) {
 	}
 }
 
-// observeRules omits the rules that are resources of their own, and spells the others as the template does.
+// observeRules adds the group's actual rules to d for drift detection. It omits standalone rule resources, and reports
+// matching rules as the template writes them.
 func observeRules(j *job, d object) {
 	expected := inlineRules(j, stored[securityGroupProperties](j, j.given))
 	written := slices.Concat(list(j.given[inbound.property()]), list(j.given[outbound.property()]))
-	written = slices.DeleteFunc(written, isEmpty) // as in expected
+	written = slices.DeleteFunc(written, isEmpty) // keep the indexes aligned with expected
 	d[inbound.property()], d[outbound.property()] = nil, nil
 	for _, found := range findRules(j, where("group-id", j.ID)) {
 		if owningStack(found.Tags) != "" {

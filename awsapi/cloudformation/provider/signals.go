@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	// signalPath is followed by an account, the id of a stack, a logical id and a secret.
+	// signalPath is the prefix of signal URLs. It is followed by ACCOUNT/STACK-ID/LOGICAL-ID/SECRET.
 	signalPath = "/services/CloudFormation/signals/"
 	// maxSignalBody is AWS's limit for the response of a custom resource.
 	maxSignalBody = 4096
-	// signalTime is how long a policy waits by default.
+	// signalTime is the default timeout for resource signals.
 	signalTime = 5 * time.Minute
 
-	// manualTag, with the value manual, keeps a simulated instance from counting as a signal.
+	// manualTag, set to "manual" on a simulated instance, turns off its implicit success signal. See job.simulated.
 	manualTag       = "aureole:signals"
 	simulatedRemark = "No signal was received: a simulated instance has no guest, and counts as a signal once it runs."
-	memoNoted       = "noted" // the step, and how many of its signals have events
+	memoNoted       = "noted" // the step id, and how many signals it has reported as stack events
 )
 
 func (p *Provider) waitTypes() map[string]*stack.Type {
@@ -49,7 +49,8 @@ func (p *Provider) waitTypes() map[string]*stack.Type {
 	}
 }
 
-// replacesCondition compares counts after their default: a new condition would wait for signals that nobody sends.
+// replacesCondition reports whether a property change replaces a wait condition. It applies the default before
+// comparing Count, because a needless replacement would wait for signals that nobody sends.
 func replacesCondition(property string, before, after *stack.Spec) bool {
 	if property == "Count" {
 		return text(signalCount(before)) != text(signalCount(after))
@@ -160,12 +161,13 @@ func (j *job) note(format string, args ...any) {
 // pend makes the step pending without a timeout.
 func (j *job) pend() { j.err = cmp.Or(j.err, stack.ErrPending) }
 
-// simulated reports whether an instance runs on a host without guests, and so counts as a signal.
+// simulated reports whether an instance is running on the test hypervisor. Such an instance has no guest to send a
+// signal, so it counts as a success signal unless manualTag is set.
 func (j *job) simulated(id string) bool {
 	env := j.provider.env
 	i, err := env.Instances.Instance(j.ctx, j.Stack.Account, id)
 	if err != nil || i.State != records.Running {
-		return false // the step asks again
+		return false // checked again when the step is retried
 	}
 	if host, err := env.Hosting.HostRecord(j.ctx, i.Host); err != nil || host.Hypervisor != "test" {
 		return false
@@ -179,7 +181,7 @@ func (j *job) onlySimulated(ids any) []string {
 	return slices.DeleteFunc(texts(ids), func(id string) bool { return !j.simulated(id) })
 }
 
-// share returns a percentage of a number, rounded up. The default is all.
+// share returns percent% of n, rounded up. An absent percent means 100.
 func share(n int, percent any) int { return (n*number(either(percent, 100)) + 99) / 100 }
 
 // awaitCreationSignals waits for the signals that the CreationPolicy of an instance or a group demands.
@@ -238,7 +240,8 @@ func signalOf(all []stack.Signal, id string) *stack.Signal {
 	return nil
 }
 
-// awaitCondition waits for the signals of the condition's handle, or else for those of SignalResource.
+// awaitCondition waits for a wait condition's signals, which arrive at its Handle or, without one, through
+// SignalResource.
 func (j *job) awaitCondition() {
 	if j.Previous != nil {
 		return
@@ -258,7 +261,7 @@ func (j *job) awaitCondition() {
 		}
 		st, token = to.stack, r.Subject().Token
 	}
-	// Nothing says which instance will signal, or how often.
+	// The template does not say which instance will signal, or how often, so any simulated instance counts.
 	instances := j.onlySimulated(j.with([]any{j.Stack.ARN, st.ARN}, "ec2:DescribeInstances ignore=Unauthorized "+
 		"Filters.Name=tag:"+stackIDTag+" Filters.Values={item} > Reservations.Instances.InstanceId"))
 	instances = slices.Repeat(instances, count/max(1, len(instances))+1)

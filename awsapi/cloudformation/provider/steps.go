@@ -20,7 +20,7 @@ const (
 	logicalIDTag = "aws:cloudformation:logical-id"
 )
 
-// The states of all services, in lower case. In any other state a resource is ready.
+// Resource states across all services, in lower case. A resource in any other state is ready.
 const (
 	busyStates = "pending creating provisioning attaching associating modifying submitted initiating-request " +
 		"stopping create-in-progress modify-in-progress"
@@ -32,11 +32,13 @@ func (j *job) state(description object) string {
 	return strings.ToLower(text(first(get(description, j.kind.state))))
 }
 
-// undoing reports whether a deletion takes back a creation.
+// undoing reports whether a deletion is rolling back a creation.
 func (j *job) undoing() bool {
 	return j.RollingBack || j.Memo[memoApplied] == "" || j.Stack.Undoing()
 }
 
+// prepare runs before a resource is created. It records what find needs to recover the resource if the create response
+// is lost, and fails if the name is already taken.
 func (j *job) prepare() {
 	kind := j.kind
 	j.checkBooleans()
@@ -56,7 +58,7 @@ func (j *job) prepare() {
 			j.fail("The names of this resource must not contain '|'.")
 		}
 	case kind.tagged != "":
-		if j.Stack.Status != stack.CreateInProgress { // nothing has the tags of a new stack
+		if j.Stack.Status != stack.CreateInProgress { // no existing resource can have a new stack's tags
 			j.Memo[memoOthers] = strings.Join(j.withTags(), " ")
 		}
 		return
@@ -78,7 +80,7 @@ func (j *job) claim() string {
 	return stack.Claim(j.Type, cmp.Or(j.Memo[memoID], text(j.value(j.kind.unique))))
 }
 
-// find returns the id of the resource that create makes, if that exists.
+// find returns the id of the resource that create would produce, or "" if it does not exist.
 func (j *job) find() (id string) {
 	switch kind := j.kind; {
 	case kind.find != "":
@@ -104,7 +106,7 @@ func (j *job) find() (id string) {
 // absentCodes are the error codes for a resource that does not exist or whose name is invalid.
 const absentCodes = "NotFound,Malformed,Validation,InvalidParameter"
 
-// withTags returns the ids of the EC2 resources that have the reserved tags of the job.
+// withTags returns the ids of the EC2 resources tagged with the job's stack id and logical id.
 func (j *job) withTags() (ids []string) {
 	if j.kind.search != nil {
 		return j.kind.search(j,
@@ -158,6 +160,8 @@ func (j *job) create() {
 	}
 }
 
+// apply runs the update calls for the changed properties, waits for the resource to become ready, and sets its
+// attributes. It also runs after create.
 func (j *job) apply() {
 	if j.Memo[memoApplied] != j.StepID {
 		j.checkUpdate()
@@ -186,7 +190,7 @@ func (j *job) apply() {
 			delete(j.Memo, memoStable)
 		}
 		if j.Previous != nil && j.changed(pathsIn(j.kind.unique, "")...) {
-			j.Claims = nil // such as a listener's previous port
+			j.Claims = nil // release the old unique name, such as a listener's previous port
 		}
 	}
 	if state := j.state(j.now()); among(state, busyStates) {
@@ -211,7 +215,7 @@ func (j *job) delete() {
 	if j.Memo[memoShared] != "" {
 		return
 	}
-	// Whoever may delete a resource, but not read it, can still undo its creation.
+	// Tolerate denied reads, so that delete permission is enough to undo a creation.
 	exists := func(unreadable bool) (found bool) {
 		denied := j.try("AccessDenied,Unauthorized,AuthorizationError", func() { found = j.describe() != nil })
 		return found || denied && unreadable
@@ -236,6 +240,7 @@ func (j *job) delete() {
 	}
 }
 
+// identify sets the physical id of an imported resource from its identifier.
 func (j *job) identify(identifier map[string]string) {
 	values := object{}
 	for name, value := range identifier {

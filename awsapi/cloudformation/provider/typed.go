@@ -12,8 +12,9 @@ import (
 	ec2 "github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// typed is a resource type that is written in Go. P has a field for each supported property, and D is the service's
-// description of a resource. After an error of the job, calls do nothing and return empty results.
+// typed is a resource type that is written in Go rather than in the call notation of doc.go. P has a field for each
+// supported property, and D is the service's description of a resource. Once the job has failed, API calls do nothing
+// and return empty results.
 type typed[P, D any] struct {
 	create func(j *job, want *P) (id string)
 	// complete sets the properties that cannot be set at creation. It may be nil.
@@ -29,7 +30,7 @@ type typed[P, D any] struct {
 	search func(j *job, filters []ec2.Filter) (ids []string)
 }
 
-// resource completes a declaration that has no calls.
+// resource installs t's functions as the hooks of r, which must declare no calls.
 func (t typed[P, D]) resource(r resource) *resource {
 	r.properties, r.search = reflect.TypeFor[P](), t.search
 	r.construct = func(j *job) string { return t.create(j, desired[P](j)) }
@@ -87,8 +88,8 @@ func desired[P any](j *job) *P {
 	return p
 }
 
-// stored returns properties that the step does not apply. They may be those of a failed update, or have unresolved
-// dynamic references, and neither may stop a rollback or a deletion.
+// stored decodes properties that the step is not applying, ignoring errors. They may come from a failed update or
+// contain unresolved dynamic references, and neither may block a rollback or a deletion.
 func stored[P any](j *job, properties object) *P {
 	p, _ := decode[P](j, properties)
 	return p
@@ -102,7 +103,7 @@ func current[D any](j *job) *D {
 	return j.response.(*D)
 }
 
-// call sends a request to the service of the type. The action is named by the request's type.
+// call sends a request to the resource's service. The action name is derived from the request's Go type.
 func (j *job) call(request any) (response any) {
 	if j.err != nil {
 		return nil
@@ -137,7 +138,7 @@ func head[T any](items []T) *T {
 // differs compares two optional values.
 func differs[T any](a, b T) bool { return !reflect.DeepEqual(a, b) }
 
-// missingFrom returns the items whose keys no item of another list has.
+// missingFrom returns the items whose key does not occur in others.
 func missingFrom[T any, K comparable](others, items []T, key func(T) K) (missing []T) {
 	known := opt.Map(others, key)
 	for _, item := range items {
@@ -177,8 +178,8 @@ func updateEC2Tags(j *job, old, want []tag) {
 	}
 }
 
-// undoInvalid calls a function that removes one item. A rollback ignores that the service rejects the item as invalid,
-// because the update cannot have added such an item.
+// undoInvalid calls remove, which removes one item. During a rollback it ignores validation errors, because the failed
+// update cannot have added an invalid item.
 func (j *job) undoInvalid(remove func()) {
 	codes := ""
 	if j.RollingBack {
@@ -187,7 +188,7 @@ func (j *job) undoInvalid(remove func()) {
 	j.try(codes, remove)
 }
 
-// owningStack returns the ARN of the stack that has created a resource of EC2, or "".
+// owningStack returns the ARN of the stack that created an EC2 resource, or "".
 func owningStack(tags []ec2.Tag) string {
 	for _, t := range tags {
 		if opt.Value(t.Key) == stackIDTag {

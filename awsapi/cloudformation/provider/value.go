@@ -46,7 +46,7 @@ func copyOf(v any) object {
 	return maps.Collect(maps.All(o))
 }
 
-// mapItems returns the results of f for copies of the objects in a list, without nil. For no results it returns nil.
+// mapItems applies f to a copy of each object in a list, and returns the non-nil results, or nil if there are none.
 func mapItems(v any, f func(object) any) any {
 	var out []any
 	for _, item := range list(v) {
@@ -66,6 +66,8 @@ func compact(o object) object {
 // get returns the value at a path without expressions.
 func get(v any, path string) any { return walk(v, strings.Split(path, ".")) }
 
+// walk follows a path through v. The segment "0" takes a list's first item, and "A=B" keeps the items whose field A is
+// B. Any other segment selects a field, from every item if the value is a list.
 func walk(v any, path []string) any {
 	for _, part := range path {
 		name, want, isFilter := strings.Cut(part, "=")
@@ -129,7 +131,7 @@ func without(items, others any, key string) []any {
 	return slices.DeleteFunc(slices.Clone(list(items)), func(item any) bool { return seen[identity(item)] })
 }
 
-// pairs returns a list of keys and values for an object, and any other value as it is.
+// pairs converts an object to a sorted list of {Key, Value} objects. Any other value is returned as a list.
 func pairs(v any) (out []any) {
 	o, ok := v.(object)
 	if !ok {
@@ -141,7 +143,7 @@ func pairs(v any) (out []any) {
 	return out
 }
 
-// document returns the object in a JSON text, and any other value as it is.
+// document parses a string that holds a JSON object. Any other value is returned unchanged.
 func document(v any) any {
 	s, _ := v.(string)
 	d := json.NewDecoder(strings.NewReader(s))

@@ -71,7 +71,8 @@ func (p volumeProperties) withDefaults() *volumeProperties {
 	return &p
 }
 
-// outstanding returns the value that the template has changed to, or nil if there is nothing left to do.
+// outstanding returns want if the template changed the property and the resource does not have that value yet.
+// Otherwise it returns nil.
 func outstanding[T any](old, want, have *T) *T {
 	if differs(old, want) && differs(have, want) {
 		return want
@@ -119,7 +120,8 @@ func deleteVolume(j *job, _ *volumeProperties) {
 	j.try("NotFound", func() { j.call(&ec2.DeleteVolumeRequest{VolumeId: &j.ID}) })
 }
 
-// takeFinalSnapshot waits for the snapshot of the policy Snapshot. A repeated step finds it by its description.
+// takeFinalSnapshot takes the snapshot that a deletion policy of Snapshot requires, and waits for it. A retried step
+// finds the snapshot by its description.
 func takeFinalSnapshot(j *job) {
 	if len(current[ec2.Volume](j).Attachments) > 0 && j.Elapsed < inUseTime { // the snapshot must have the last write
 		j.wait("the volume")

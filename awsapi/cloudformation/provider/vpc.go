@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// defaultACL returns the call that finds the default ACL of a VPC. More words may follow the VPC's id.
+// defaultACL returns the call that finds the default ACL of a VPC. vpc is the VPC id, optionally followed by call
+// options (see doc.go).
 func defaultACL(vpc string) string {
 	return "DescribeNetworkAcls " + filter("vpc-id", vpc) + " > NetworkAcls.IsDefault=true.0.NetworkAclId"
 }
@@ -211,7 +212,7 @@ func destination(route object) any {
 		route["DestinationPrefixListId"]))
 }
 
-// findBlock relies on a VPC having at most one IPv6 block.
+// findBlock returns the association id of a VPC's CIDR block. It relies on a VPC having at most one IPv6 block.
 func findBlock(j *job) any {
 	vpc := j.do("DescribeVpcs VpcIds={VpcId} if={VpcId} > Vpcs")
 	if block := j.given["CidrBlock"]; block != nil {

@@ -2,7 +2,8 @@ package provider
 
 import "strings"
 
-// zoneResource adds the calls for the tags, which Route 53 cannot take at a creation.
+// zoneResource completes a Route 53 type with separate tagging calls, because Route 53 does not accept tags on
+// creation.
 func zoneResource(noun string, r resource) *resource {
 	subject := " ResourceId={id} ResourceType=" + strings.ToLower(noun)
 	r.service, r.tags = "route53", noun+"Tags"

@@ -33,7 +33,7 @@ var resourceParameters = [...]resourceParameter{
 	{"TrustStoreArn", balancer.KindTrustStore},
 }
 
-// Named holds the tags of the resources that a request names, by their ARNs. A resource that does not exist has none.
+// Named maps the ARNs of the resources in a request to their tags. A resource that does not exist maps to nil.
 type Named map[string]balancer.Tags
 
 // FindNamed sets c.Resource, and returns all resources that the request names. The error may say that one of them does
@@ -62,7 +62,7 @@ func (c *Call) FindNamed() (named Named, missing error) {
 	return named, missing
 }
 
-// RequireOn requires the call's action on each of some resources, or on "*" if there are none.
+// RequireOn requires permission for the call's action on each named resource, or on "*" if there are none.
 func (c *Call) RequireOn(named Named, keys Keys) {
 	if len(named) == 0 {
 		c.Require(iam.Request{Context: keys})
@@ -84,13 +84,14 @@ func (c *Call) RequireTagging(arn string, keys Keys) {
 	}
 }
 
-// RequireNew requires the permissions to create a resource that belongs to no other, with the request's tags.
+// RequireNew requires the permissions to create a top-level resource with the request's tags.
 func (c *Call) RequireNew(arn string, keys Keys) {
 	c.RequireOn(Named{arn: nil}, keys)
 	c.RequireTagging(arn, keys)
 }
 
-// RequireNewBalancer is like RequireNew for a load balancer. Without groups, policies see the default security group.
+// RequireNewBalancer is like RequireNew for a load balancer. If groups is empty, the condition key holds the default
+// security group.
 func (c *Call) RequireNewBalancer(arn string, t balancer.Type, scheme *string, groups []string) {
 	keys := c.RequestKeys()
 	keys.Add("scheme", opt.Or(scheme, Scheme(false)))
@@ -103,7 +104,8 @@ func (c *Call) RequireNewBalancer(arn string, t balancer.Type, scheme *string, g
 	c.RequireNew(arn, keys)
 }
 
-// OnNamed is the first function of an action on the resources that the request names.
+// OnNamed is a find function for [Do]. It loads the resources that the request names, and requires permission for the
+// action on each.
 func OnNamed[In any](c *Call, _ In) error {
 	named, err := c.FindNamed()
 	c.RequireOn(named, c.RequestKeys())
@@ -122,14 +124,14 @@ func OnNamedIfExists[In any](c *Call, in In) error {
 // Keys holds the values of condition keys, by their names in lower case.
 type Keys map[string][]string
 
-// Add adds values to a key of Elastic Load Balancing, such as "scheme".
+// Add adds values to an elasticloadbalancing condition key, such as "scheme".
 func (k Keys) Add(name string, values ...string) {
 	if len(values) > 0 {
 		k[prefix+name] = append(slices.Clip(k[prefix+name]), values...)
 	}
 }
 
-// RequestKeys returns the keys for the parameters that mean the same in all actions.
+// RequestKeys returns the condition keys for the parameters that mean the same in all actions.
 func (c *Call) RequestKeys() Keys {
 	in, keys := c.Input(), Keys(tags.OfRequest(c.RequestTags()))
 	if removed := in.Values("TagKeys.member.*"); removed != nil {

@@ -29,12 +29,12 @@ func Scheme(internal bool) string {
 	return "internet-facing"
 }
 
-// Subnets returns the subnets with some IDs.
+// Subnets converts subnet IDs to balancer.Subnet values.
 func Subnets(ids []string) []balancer.Subnet {
 	return opt.Map(ids, func(id string) balancer.Subnet { return balancer.Subnet{ID: id} })
 }
 
-// RequestTags returns the request's member Tags.
+// RequestTags returns the request's Tags parameter.
 func (c *Call) RequestTags() (all []tags.Tag) {
 	c.Input().Tags("Tags.member", func(key, value string) { all = append(all, tags.Tag{Key: key, Value: value}) })
 	return all
@@ -61,7 +61,7 @@ func (c *Call) pageSize() int {
 	return cmp.Or(size, 400)
 }
 
-// Page is like List, for items in memory. It returns them, sorted by key, each once.
+// Page is like List, for items in memory. The items are sorted and deduplicated by key.
 func Page[T any](c *Call, all []T, key func(T) string) ([]T, *string, error) {
 	return awshttp.Page(all, key, c.Input().Get("Marker"), c.pageSize(), invalidMarker())
 }

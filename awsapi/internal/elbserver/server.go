@@ -1,8 +1,8 @@
-// Package elbserver holds what the two APIs of Elastic Load Balancing share: they have one signing name, and the same
-// names of actions, resources and conditions in policies.
+// Package elbserver holds the code common to the ELB and ELBv2 APIs, which share a signing name and their IAM actions,
+// resources and condition keys.
 //
-// A call is one transaction of core/services/balancer, in which it is also authorized. So policies see the tags that
-// the resources have at the commit, and a call that fails changes nothing. The package knows neither API model.
+// Each call is authorized and executed in a single core/services/balancer transaction, so IAM conditions see the
+// resources' tags as of the commit, and a failed call changes nothing. The package depends on neither API model.
 package elbserver
 
 import (
@@ -80,7 +80,8 @@ func dropEmpty(name, value string) (string, string) {
 	return name, value
 }
 
-// Do is like [awshttp.NewAction], with a function that fills the result.
+// Do builds an action with [awshttp.NewAction]. find loads the resources and declares the required permissions, and f
+// fills in the response.
 //
 //go:noinline
 func Do[In query.Decodable, Out queryserver.Result](find func(*Call, In) error, f func(*Call, In, Out) error) Action {
@@ -94,7 +95,7 @@ func Do[In query.Decodable, Out queryserver.Result](find func(*Call, In) error, 
 		})
 }
 
-// Describe is like Do for an action that only reads. As in AWS, policies have no resource for such an action.
+// Describe is like Do for an action that only reads. As in AWS, such an action has no resource-level permissions.
 //
 //go:noinline
 func Describe[In query.Decodable, Out queryserver.Result](f func(*Call, In, Out) error) Action {
@@ -130,7 +131,7 @@ func (c *Call) Within(ctx context.Context, attempt func() error) error {
 	return err
 }
 
-// TagNew gives a new resource its preset tags and those of the request.
+// TagNew gives a new resource the request's tags, and any tags preset by an internal caller such as CloudFormation.
 func (c *Call) TagNew(t *balancer.Tags) error {
 	*t = c.Preset.Tags
 	return t.Add(c.RequestTags())

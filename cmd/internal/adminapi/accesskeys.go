@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// iam serves IAM's protocol. The account "-" means the first one.
+// iam serves the IAM Query API as an account's root user. The account "-" means the server root user's account.
 func (h *handler) iam(w http.ResponseWriter, r *http.Request) {
 	// form encoding takes up to three bytes for each byte of a document
 	form, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 4*maxBody))
@@ -34,8 +34,8 @@ func (h *handler) iam(w http.ResponseWriter, r *http.Request) {
 	w.Write(response)
 }
 
-// performAsRoot performs a request of IAM's protocol as the root user of an account. An empty account means the first
-// one.
+// performAsRoot performs an IAM Query request as an account's root user. An empty account means the server root user's
+// account.
 func (h *handler) performAsRoot(
 	ctx context.Context, account string, form []byte,
 ) (status int, response []byte, err error) {
@@ -111,10 +111,11 @@ func iamMessage(response []byte) string {
 	return e.Error.Message
 }
 
-// errNoRoot means that a name or an access key belongs to no root.
+// errNoRoot means that a name or an access key does not belong to any account's root user.
 var errNoRoot = errors.New("use aws iam to manage all other users")
 
-// findRoot returns the root that matches; no two roots have the same name. what describes the match for an error.
+// findRoot returns the root user that matches; no two root users have the same name. what describes the match for an
+// error.
 func (c *Client) findRoot(ctx context.Context, what string, match func(*Root) bool) (*Root, error) {
 	accounts, err := c.ListAccounts(ctx)
 	if err != nil {
@@ -134,8 +135,8 @@ func (c *Client) rootNamed(ctx context.Context, account, name string) (*Root, er
 	})
 }
 
-// CreateAccessKey creates another access key for a root. If both the account and the key are given, name may also be an
-// IAM user: IAM's own API cannot import a key, which a migration from another server needs.
+// CreateAccessKey creates another access key for a root user. If both the account and the key are given, name may also
+// be an IAM user: IAM's own API cannot import a key, which a migration from another server needs.
 func (c *Client) CreateAccessKey(ctx context.Context, account, name string, n NewAccessKey) (AccessKey, error) {
 	form := url.Values{"AccessKeyId": {n.AccessKeyID}, "SecretAccessKey": {n.SecretAccessKey}}
 	switch root, err := c.rootNamed(ctx, account, name); {

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/closure"
 )
 
-// Inventory is an account with all that it has.
+// Inventory is an account with a summary of its resources.
 type Inventory struct {
 	Account
 	closure.Inventory
@@ -21,13 +21,14 @@ type Inventory struct {
 // Deletion is the progress of an account's deletion.
 type Deletion struct {
 	ID      string `json:"id"`
-	Done    bool   `json:"done"`              // no account has the id
+	Done    bool   `json:"done"`              // the account no longer exists
 	Waiting string `json:"waiting,omitempty"` // what is being deleted, and the last error
-	// Retained indicates that all is deleted except what Waiting names. The server repeats the deletion daily.
+	// Retained indicates that only the resources listed in Waiting remain. The server repeats the deletion daily.
 	Retained bool `json:"retained,omitempty"`
 }
 
-// existingAccount returns the account of a request. Of an account that is being deleted, IAM may have nothing left.
+// existingAccount returns the account named in the request path, and its closure record. An account that is being
+// deleted is returned even if IAM no longer has it.
 func (h *handler) existingAccount(r *http.Request) (Account, *closure.Record, error) {
 	ctx, id := r.Context(), r.PathValue("id")
 	_, unknown := h.accountID(ctx, id)
@@ -85,7 +86,7 @@ func (h *handler) accountDeletion(r *http.Request) (any, error) {
 	return Deletion{ID: a.ID, Waiting: record.Waiting, Retained: record.State == closure.Retained}, nil
 }
 
-// AccountInventory returns what an account has.
+// AccountInventory returns a summary of an account's resources.
 func (c *Client) AccountInventory(ctx context.Context, id string) (has Inventory, err error) {
 	return has, c.call(ctx, http.MethodGet, "accounts/"+url.PathEscape(id)+"/inventory", nil, &has)
 }

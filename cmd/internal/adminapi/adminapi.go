@@ -13,8 +13,8 @@
 //
 //   - On a UNIX socket, by [Server]. Only the operator may have access to the socket, because every client that
 //     connects may do everything.
-//   - On the endpoint, by [NewService]. A request needs a signature, must be within the [Reach] of its route, and IAM
-//     decides its action.
+//   - On the public API endpoint, by [NewService]. A request needs a signature, must be within the [Reach] of its
+//     route, and is authorized by IAM.
 //
 // Request bodies are limited in size. Every error is a JSON document with a code and a message. Every call that may
 // change something is recorded in the audit log; a route's function needs to do nothing for that. Client calls this
@@ -60,9 +60,10 @@ import (
 // the HTTP status.
 type Services struct {
 	Identity Identity
-	// SocketOnly indicates that the endpoint serves only the routes for any account.
+	// SocketOnly restricts operator routes to the UNIX socket. The public endpoint then serves only the routes that any
+	// account may call.
 	SocketOnly bool
-	// RemoteJoinTokens indicates that the endpoint makes join tokens too.
+	// RemoteJoinTokens allows cluster join tokens to be created through the public endpoint too.
 	RemoteJoinTokens bool
 
 	IAM     *iam.Service
@@ -103,15 +104,15 @@ type Services struct {
 
 	// CatchUp returns once this node has applied every change that was made through other nodes.
 	CatchUp func(context.Context) error
-	// HasShare indicates that IAM has only what concerns this compute-only node.
+	// HasShare indicates a compute-only node, which has only the subset of IAM data that it needs.
 	HasShare bool
-	// PerformIAM performs a request of IAM's protocol for a principal that needs no signature.
+	// PerformIAM performs an IAM Query request as the given principal, without checking a signature.
 	PerformIAM func(ctx context.Context, who iam.Principal, form string) (status int, response []byte)
 	// Audit gets an event for every call on the socket that may change something. It may be nil.
 	Audit awshttp.Observer
 	// Why returns why policies denied a request, as JSON. If account is not empty, Why shows only that account's part.
 	Why func(ctx context.Context, account, requestID string) ([]byte, error)
-	// TakeSnapshot takes a snapshot for a backup to a place. The snapshot exists until release is called.
+	// TakeSnapshot takes a snapshot for a backup to the destination place. The snapshot exists until release is called.
 	TakeSnapshot func(ctx context.Context, place string) (s recovery.Snapshot, release func(), err error)
 }
 

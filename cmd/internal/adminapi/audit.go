@@ -13,11 +13,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// call is a request for a route. It is the awshttp.Input of the request's record.
+// call is one admin API request. It implements awshttp.Input for the request's audit record.
 type call struct {
 	route     *Route
 	request   *http.Request
-	account   string         // account of the caller on the endpoint; empty on the socket
+	account   string         // the caller's account on the public endpoint; empty on the admin socket
 	who       *iam.Principal // nil on the socket
 	input     any            // the decoded body
 	unaudited bool           // the call only reads, or reports progress
@@ -30,10 +30,10 @@ func (c *call) bind(ctx context.Context, r *http.Request) {
 	c.request = r.WithContext(context.WithValue(ctx, callKey{}, c))
 }
 
-// callOf returns the call of a request that a route's function has got.
+// callOf returns the call that bind attached to r.
 func callOf(r *http.Request) *call { return r.Context().Value(callKey{}).(*call) }
 
-// Members implements awshttp.Input. As for the actions, the path and the query override the body.
+// Members implements awshttp.Input. As in the handlers, path and query parameters override body fields.
 func (c *call) Members() map[string]any {
 	members := membersOf(c.input)
 	query := c.request.URL.Query()
@@ -128,7 +128,7 @@ func (a *auditedWriter) record(status int) {
 		f, _ := a.result.(failure)
 		e.Code, e.Message = codeOf(status), f.Message
 	} else {
-		// Responses carry tokens and keys, so only the members that say what was made are recorded.
+		// Responses carry tokens and keys, so only the fields that identify the created resource are recorded.
 		made := membersOf(a.result)
 		maps.DeleteFunc(made, func(name string, _ any) bool {
 			return name != "id" && name != "arn" && name != "name" && name != "account"

@@ -66,7 +66,7 @@ func (c *Client) RecordBackup(ctx context.Context, b backups.Backup) error {
 	return c.call(ctx, http.MethodPut, "backups/last", b, nil)
 }
 
-// RestoreBucket adds what a bucket lacks from a backup, and waits until that is done.
+// RestoreBucket restores a bucket's missing objects from a backup, and waits for completion.
 func (c *Client) RestoreBucket(ctx context.Context, in backups.RestoreInput) (r backups.Restored, err error) {
 	return r, c.call(ctx, http.MethodPost, "backups/restores", in, &r)
 }

@@ -37,7 +37,8 @@ func NewClient(dial func(context.Context) (net.Conn, error)) *Client {
 	}})
 }
 
-// NewEndpointClient returns a client for the endpoint with a URL. t must sign the requests for SigningName.
+// NewEndpointClient returns a client for the public endpoint at the given URL. t must sign the requests for
+// SigningName.
 func NewEndpointClient(endpoint string, t Transport) *Client {
 	return &Client{strings.TrimSuffix(endpoint, "/") + prefix, t}
 }
@@ -56,7 +57,7 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Message }
 
-// Ring returns the state of the ring.
+// Ring returns the state of the ring, which assigns object data to devices.
 func (c *Client) Ring(ctx context.Context) (r Ring, err error) {
 	return r, c.call(ctx, http.MethodGet, "ring", nil, &r)
 }

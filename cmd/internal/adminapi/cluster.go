@@ -30,12 +30,12 @@ func (c *Client) Cluster(ctx context.Context) (out cluster.Status, err error) {
 	return out, c.call(ctx, http.MethodGet, "cluster", nil, &out)
 }
 
-// Invite returns a token for one new node.
+// Invite returns a join token for one new node.
 func (c *Client) Invite(ctx context.Context, in cluster.Invitation) (out cluster.Invitation, err error) {
 	return out, c.call(ctx, http.MethodPost, "cluster/tokens", in, &out)
 }
 
-// ChangeNode changes a node, or only plans that.
+// ChangeNode applies a change to a node or, for a dry run, only returns its plan.
 func (c *Client) ChangeNode(ctx context.Context, ch cluster.Change) (p cluster.Plan, err error) {
 	return p, c.call(ctx, http.MethodPost, "cluster/changes", ch, &p)
 }

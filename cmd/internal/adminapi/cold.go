@@ -14,7 +14,7 @@ import (
 
 // coldClass is the body of MapStorageClass.
 type coldClass struct {
-	Target string `json:"target"` // "" is none
+	Target string `json:"target"` // "" disables tiering
 }
 
 func (h *handler) coldStores(r *http.Request) (any, error) { return h.Objects.Cold.Status(r.Context()) }

@@ -33,7 +33,7 @@ type Compute struct {
 	UsedMiB   int64 `json:"usedMiB"`
 
 	States    map[string]int `json:"states"`    // number of instances, without the terminated ones
-	Instances []Instance     `json:"instances"` // the first of them
+	Instances []Instance     `json:"instances"` // at most maxListed of them
 	Problems  []string       `json:"problems"`  // problems of the first few affected mirrored volumes and instances
 	// Examined is how many instances were examined for problems; 0 if all were.
 	Examined int `json:"examined,omitempty"`
@@ -50,7 +50,7 @@ type Instance struct {
 
 func (h *handler) compute(r *http.Request) (any, error) { return h.describeCompute(r.Context()) }
 
-// InstanceProblems returns Compute.Problems, for the verdict on the server's health.
+// InstanceProblems returns Compute.Problems, for the server's health report.
 func (s Services) InstanceProblems(ctx context.Context) ([]string, error) {
 	if s.HasShare {
 		return nil, nil
@@ -113,7 +113,7 @@ func (h *handler) describeCompute(ctx context.Context) (Compute, error) {
 }
 
 // problemOf returns the problem with an instance, or "". host may be nil. A guest that does not respond, and a start
-// for which there was no capacity, are the tenant's concern.
+// for which there was no capacity, are not reported, because they are the tenant's concern.
 func problemOf(i *records.Instance, host *records.Host) string {
 	if code := i.Reason.Code; strings.HasPrefix(code, "Server.") && code != records.ReasonNoCapacity &&
 		code != records.ReasonAccountClosed {

@@ -27,7 +27,7 @@ func (h *handler) revokeDomain(r *http.Request) (any, error) {
 	return nil, h.Zones.Assign(r.Context(), r.URL.Query().Get("name"), "")
 }
 
-// zoneStatus tells an account whether names are resolved from one of its zones.
+// zoneStatus reports whether the DNS server serves one of the caller's hosted zones.
 func (h *handler) zoneStatus(r *http.Request) (any, error) {
 	account, status := cmp.Or(callOf(r).account, h.operatorAccount()), map[string]bool{"served": false}
 	return status, h.Zones.Tables.View(r.Context(), func(v kv.View) error {
@@ -39,7 +39,7 @@ func (h *handler) zoneStatus(r *http.Request) (any, error) {
 	})
 }
 
-// ListDomains returns the domains that accounts have.
+// ListDomains returns the domains that have been granted to accounts.
 func (c *Client) ListDomains(ctx context.Context) (all []hostedzone.Domain, err error) {
 	err = c.call(ctx, http.MethodGet, "domains", nil, &all)
 	return all, err

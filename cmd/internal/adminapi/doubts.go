@@ -37,7 +37,8 @@ func (c *Client) ConfirmClock(ctx context.Context) (s clock.Status, err error) {
 	return s, c.call(ctx, http.MethodPost, "clock/confirm", nil, &s)
 }
 
-// refusedInDoubt gives the operator the reason why nothing is deleted. It returns other errors as they are.
+// refusedInDoubt turns the repairer's refusal to delete orphaned data into a Conflict error that shows the operator the
+// reason. Other errors are returned unchanged.
 func refusedInDoubt(err error) error {
 	if errors.Is(err, repair.ErrDoubt) || errors.Is(err, repair.ErrNoneHeld) {
 		return errs.New(errs.Conflict, "", "%v", err)

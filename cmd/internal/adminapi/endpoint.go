@@ -42,7 +42,7 @@ func NewService(c awshttp.Config, services Services) (awshttp.Service, error) {
 	return awsjson.New(c, api)
 }
 
-// serveSigned decides and performs a request whose signature is valid.
+// serveSigned authorizes and performs a request whose signature is valid.
 func (h *handler) serveSigned(
 	ctx context.Context, rt *Route, r *awsjson.Request, m awsjson.Message,
 ) (any, awshttp.Input, error) {
@@ -71,7 +71,7 @@ func (h *handler) serveSigned(
 	}
 	status := statusOf(err)
 	if status >= http.StatusInternalServerError && rt.Reach != Operator {
-		return nil, c, err // its causes are not for tenants
+		return nil, c, err // hide the error's causes from tenants
 	}
 	return nil, c, awsjson.Exception(status, codeOf(status), message(err), err)
 }
@@ -98,7 +98,8 @@ func (h *handler) authorize(ctx context.Context, rt *Route, r *awsjson.Request) 
 		return refuse(`the server runs without --remote-join-tokens; run "aureole cluster token" on its machine`)
 	}
 	err := r.Authorize(ctx, iam.Request{})
-	// A guest needs the Allow, since the policy of its VPC's endpoint for S3 is not known here.
+	// These two actions need no explicit Allow, except from inside a VPC, because the policy of the VPC's S3 endpoint
+	// is not known here.
 	if d := iam.DenialOf(err); d != nil && !d.Explicit && !r.FromGuest() &&
 		(rt.Action == getOwnAccess || rt.Action == listOwnBuckets) {
 		return nil

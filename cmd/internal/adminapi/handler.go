@@ -22,7 +22,7 @@ const maxBody = 64 << 10
 type handler struct {
 	Services
 	Logger  *slog.Logger
-	overdue cluster.Overdue // parts of the status
+	overdue cluster.Overdue // tracks status reads that have timed out
 }
 
 const requestIDHeader = "x-amzn-RequestId"
@@ -47,7 +47,7 @@ func (h *handler) routes() http.Handler {
 	return mux
 }
 
-// isStatus reports whether a path is for the state of the server, which is needed most when there is no majority.
+// isStatus reports whether a path reads the server's status. Such routes must work even when the cluster has no quorum.
 func isStatus(path string) bool { return path == prefix+"cluster" || path == prefix+"status" }
 
 // perform calls the function of a route that is not a stream.
@@ -133,7 +133,7 @@ func withCauses(err error) string {
 	case e.Err == nil:
 		return e.Msg
 	case strings.Contains(strings.ToLower(e.Err.Error()), strings.ToLower(strings.TrimSuffix(e.Msg, "."))):
-		return withCauses(e.Err) // this repeats the message
+		return withCauses(e.Err) // the cause already contains the message
 	}
 	return e.Msg + ": " + e.Err.Error()
 }

@@ -30,14 +30,14 @@ func (h *handler) forecast(r *http.Request) (any, error) {
 	return history.Predict(r.Context(), h.Series, history.DisksOf(h.Devices.Manager.Pool()))
 }
 
-// Largest names the accounts and the buckets that hold the most.
+// Largest lists the accounts and buckets that use the most storage.
 type Largest struct {
 	Accounts []Holder `json:"accounts"`
 	Buckets  []Holder `json:"buckets"`
 	Partial  bool     `json:"partial"` // only the first maxRanked buckets were read
 }
 
-// Holder is an account, or one of its buckets.
+// Holder is the storage usage of an account, or of one of its buckets.
 type Holder struct {
 	Account     string `json:"account"`
 	AccountName string `json:"accountName"`

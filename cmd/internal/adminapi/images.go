@@ -143,8 +143,8 @@ func (c *Client) Images(ctx context.Context) (all []Image, err error) {
 	return all, c.call(ctx, http.MethodGet, "images", nil, &all)
 }
 
-// checkNoPublisher rejects the id of a new account if searches for images trust that id. The images of the account
-// would pass for the publisher's.
+// checkNoPublisher rejects a new account id that belongs to an image publisher. Otherwise the account's images would
+// pass for the publisher's in searches by owner.
 func (h *handler) checkNoPublisher(ctx context.Context, id string) error {
 	if id == "" {
 		return nil

@@ -20,7 +20,7 @@ const (
 	MaxImportBytes    = 8 << 20
 )
 
-// importRequest is the JSON at the start of a request of ImportVersions. The bodies of the versions that are put follow
+// importRequest is the JSON header of an ImportVersions request. The object data of each ImportPut version follows it
 // directly.
 type importRequest struct {
 	Bucket   string                `json:"bucket"`
@@ -33,7 +33,8 @@ type ImportResult struct {
 	Refused  string `json:"refused,omitzero"` // the reason, if repeating the call would not help
 }
 
-// readImport splits a request of ImportVersions. A single version is not read into memory.
+// readImport splits an ImportVersions request into its header and one reader per version. A batch is buffered in
+// memory, but a single version is streamed.
 func readImport(r io.Reader) (in importRequest, bodies []io.Reader, err error) {
 	d := json.NewDecoder(io.LimitReader(r, maxLargeBody))
 	d.DisallowUnknownFields()
@@ -62,7 +63,7 @@ func readImport(r io.Reader) (in importRequest, bodies []io.Reader, err error) {
 	return in, bodies, nil
 }
 
-// idleReader ends a request whose body makes no progress.
+// idleReader fails a request whose body stalls for ten minutes.
 type idleReader struct {
 	body io.Reader
 	conn *http.ResponseController
@@ -141,8 +142,8 @@ func (h *handler) listImported(r *http.Request) (any, error) {
 	return h.Objects.Imports.List(r.Context(), q.Bucket, q.Source, q.From)
 }
 
-// ImportVersions calls object.ImportService.Import for each version. bodies has the bodies of the versions that are
-// put, sequentially. After an error, any of the versions may have been written.
+// ImportVersions calls object.ImportService.Import for each version. bodies is the concatenated object data of the
+// ImportPut versions. After an error, any of the versions may have been written.
 func (c *Client) ImportVersions(
 	ctx context.Context, bucket string, versions []*object.ImportInput, bodies io.Reader,
 ) (results []ImportResult, err error) {
@@ -150,7 +151,7 @@ func (c *Client) ImportVersions(
 	if err != nil {
 		return nil, err
 	}
-	// The body is chunked, so that an error of bodies after the last byte still fails the import.
+	// The body is chunked, so that a read error from bodies after the last byte still fails the import.
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+"import/versions",
 		io.MultiReader(bytes.NewReader(head), bodies))
 	if err != nil {

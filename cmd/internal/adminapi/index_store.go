@@ -34,7 +34,7 @@ func (c *Client) MoveIndex(ctx context.Context) (s index.Status, err error) {
 	return s, c.call(ctx, http.MethodPost, "index/move", nil, &s)
 }
 
-// AcceptIndexLoss makes the cluster use an index database that is an older copy.
+// AcceptIndexLoss makes the cluster accept an outdated copy of the object index database.
 func (c *Client) AcceptIndexLoss(ctx context.Context) (s index.Status, err error) {
 	return s, c.call(ctx, http.MethodPost, "index/accept-loss", nil, &s)
 }

@@ -12,7 +12,7 @@ func (h *handler) inventoryStatus(r *http.Request) (any, error) {
 	return h.Inventories.Status(r.Context(), callOf(r).account, r.URL.Query().Get("bucket"))
 }
 
-// InventoryStatus returns the status of each configuration of S3 Inventory that a bucket has.
+// InventoryStatus returns the status of each of a bucket's S3 Inventory configurations.
 func (c *Client) InventoryStatus(ctx context.Context, bucket string) (all []inventory.Status, err error) {
 	return all, c.call(ctx, http.MethodGet, "inventories?bucket="+url.QueryEscape(bucket), nil, &all)
 }

@@ -13,7 +13,7 @@ import (
 type Rotation struct {
 	// KeepSessions is how long, in nanoseconds, session tokens of the older versions stay valid at most.
 	KeepSessions time.Duration `json:"keepSessions,omitempty"`
-	// Compromised indicates that the old key has leaked. The stored work of all accounts is then suspended.
+	// Compromised indicates that the old key has leaked. Every account's background work is then suspended.
 	Compromised bool `json:"compromised,omitempty"`
 }
 

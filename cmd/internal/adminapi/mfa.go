@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// MFAUser identifies a user or a root. Without an account, the name must be that of one user in all accounts.
+// MFAUser identifies an IAM or root user. If AccountID is empty, Name must be unique across all accounts.
 type MFAUser struct {
 	Name      string `json:"name"`
 	AccountID string `json:"account,omitempty"`
@@ -28,7 +28,7 @@ func (h *handler) resetMFA(r *http.Request) (any, error) {
 	return MFAReset{of.ARN, append([]string{}, serials...)}, err
 }
 
-// ResetMFA deletes the MFA devices of a user, and ends the user's sessions.
+// ResetMFA deletes the MFA devices of a user, and revokes the user's sessions.
 func (c *Client) ResetMFA(ctx context.Context, u MFAUser) (done MFAReset, err error) {
 	return done, c.call(ctx, http.MethodPost, "mfa/reset", u, &done)
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/migration"
 )
 
-// maxLargeBody limits a report, and a list of versions.
+// maxLargeBody limits the size of a request that holds a migration report or a list of object versions.
 const maxLargeBody = 16 << 20
 
-// large serves a function on the socket with a body beyond maxBody.
+// large wraps a socket route so that it accepts a body of up to maxLargeBody bytes, instead of maxBody.
 func large(f func(*handler, *http.Request) (any, error)) func(*handler, http.ResponseWriter, *http.Request) {
 	return func(h *handler, w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxLargeBody)

@@ -9,7 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// maxMissing limits the response of a scrub to what the client accepts, whatever the length of the keys.
+// maxMissing limits the objects that a scrub response lists, so that it fits the client's size limit even with long
+// keys.
 const maxMissing = 5000
 
 // MissingBody identifies a version, an annotation or an upload whose data cannot be read.

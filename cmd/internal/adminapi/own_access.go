@@ -39,7 +39,8 @@ func (h *handler) caller(r *http.Request) iam.Principal {
 	return root.Principal
 }
 
-// ownAccess returns those of the checks that the caller's policies allow, and those of the actions that they rule out.
+// ownAccess reports which of the read-only actions in the "checks" parameter the caller may perform, and which in the
+// "actions" parameter are denied on every resource.
 func (h *handler) ownAccess(r *http.Request) (any, error) {
 	checks := strings.FieldsFunc(r.URL.Query().Get("checks"), func(c rune) bool { return c == ',' })
 	if len(checks) > maxChecks {
@@ -114,7 +115,7 @@ func (h *handler) reaches(rt *Route, account string) bool {
 	return rt.Reach == AnyAccount || rt.Reach == Operator && account == h.operatorAccount() && !h.SocketOnly
 }
 
-// ownBucket lacks the members that the caller may not know.
+// ownBucket describes a bucket. Fields that the caller has no permission to see are omitted.
 type ownBucket struct {
 	Name    string    `json:"name"`
 	Created time.Time `json:"created,omitzero"`

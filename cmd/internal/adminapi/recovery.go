@@ -10,20 +10,21 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/closure"
 )
 
-// Release names suspended work that may continue. Exactly one of the fields must be set.
+// Release selects the suspended background work to resume. Exactly one of the fields must be set.
 type Release struct {
 	Resources []string `json:"resources,omitempty"`
 	All       bool     `json:"all,omitempty"`
 }
 
-// Recovery is the result of recovering an account: the new key of its root, and what that root must review.
+// Recovery is the result of recovering a compromised account: the root user's new access key, and the items that the
+// root user must review.
 type Recovery struct {
 	NewAccessKey
 	closure.Review
 }
 
-// recoveredAccount returns the account that a request is about. Of the account's own principals only the root may ask,
-// because only the root's credentials are known to be new: an intruder may still be able to assume a role.
+// recoveredAccount returns the account that a recovery request applies to. Within the account, only the root user may
+// call, because only the root's credentials are known to be new: an intruder may still be able to assume a role.
 func (h *handler) recoveredAccount(r *http.Request) (string, error) {
 	if id := r.PathValue("id"); id != "" {
 		a, err := h.IAM.Account(r.Context(), id)
@@ -71,8 +72,9 @@ func (h *handler) releaseWork(r *http.Request) (any, error) {
 	return nil, h.Closures.ReleaseWork(r.Context(), account, in.Resources)
 }
 
-// recoverAccount revokes the credentials of an account, and suspends its stored work. Work can create credentials, and
-// credentials can store work. So both steps are repeated until a suspension finds nothing new.
+// recoverAccount revokes the credentials of an account, and suspends its background work, such as stack operations.
+// Such work can create credentials, and credentials can start more work. So both steps are repeated until a suspension
+// finds nothing new.
 func (h *handler) recoverAccount(r *http.Request) (any, error) {
 	const attempts = 5
 	ctx, account := r.Context(), r.PathValue("id")
@@ -105,19 +107,20 @@ func recoveryPath(account string) string {
 	return "recovery/accounts/" + url.PathEscape(account)
 }
 
-// ReviewRecovery returns the stored authority of an account, or of the caller's account for "".
+// ReviewRecovery lists an account's background work and the access that it grants to others. An empty account means the
+// caller's.
 func (c *Client) ReviewRecovery(ctx context.Context, account string) (r closure.Review, err error) {
 	err = c.call(ctx, http.MethodGet, recoveryPath(account), nil, &r)
 	return r, err
 }
 
-// SuspendWork suspends the stored work of an account.
+// SuspendWork suspends an account's background work.
 func (c *Client) SuspendWork(ctx context.Context, account string) (r closure.Review, err error) {
 	err = c.call(ctx, http.MethodPost, recoveryPath(account)+"/suspend", nil, &r)
 	return r, err
 }
 
-// ReleaseWork lets suspended work of an account continue, or of the caller's account for "".
+// ReleaseWork resumes an account's suspended background work. An empty account means the caller's.
 func (c *Client) ReleaseWork(ctx context.Context, account string, in Release) error {
 	return c.call(ctx, http.MethodPost, recoveryPath(account)+"/release", in, nil)
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/region"
 )
 
-// NewRegionToken asks for a token by which another region pairs with this one.
+// NewRegionToken is a request for a pairing token, with which another region can pair with this one.
 type NewRegionToken struct {
 	region.Reach
-	Accounts []string `json:"accounts,omitempty"` // to share
+	Accounts []string `json:"accounts,omitempty"` // accounts to share with the other region
 }
 
 // Pairing holds the token of the other region, and says how that region reaches this one.
@@ -24,8 +24,8 @@ type Pairing struct {
 
 // SharingChange holds the options of a change of a shared account.
 type SharingChange struct {
-	Replace bool  `json:"replace,omitempty"` // for follow
-	Seconds int32 `json:"seconds,omitempty"` // for unlock
+	Replace bool  `json:"replace,omitempty"` // for the verb "follow"
+	Seconds int32 `json:"seconds,omitempty"` // for the verb "unlock"
 }
 
 type regionLimit struct {
@@ -85,7 +85,7 @@ func (h *handler) changeSharing(r *http.Request) (any, error) {
 		"the action for a shared account must be share, follow, home, unlock or unshare")
 }
 
-// RegionStatus returns the state of the pair.
+// RegionStatus returns the state of the region pair.
 func (c *Client) RegionStatus(ctx context.Context) (s region.Status, err error) {
 	return s, c.call(ctx, http.MethodGet, "region", nil, &s)
 }
@@ -102,7 +102,7 @@ func (c *Client) PairRegion(ctx context.Context, p Pairing) error {
 	return c.call(ctx, http.MethodPut, "region/peer", p, nil)
 }
 
-// CutRegion ends the pair.
+// CutRegion unpairs this region from its peer.
 func (c *Client) CutRegion(ctx context.Context) error {
 	return c.call(ctx, http.MethodDelete, "region/peer", nil, nil)
 }
@@ -117,7 +117,7 @@ func (c *Client) ChangeSharing(ctx context.Context, account, verb string, change
 	return c.call(ctx, http.MethodPost, "region/accounts/"+url.PathEscape(account)+"/"+verb, change, nil)
 }
 
-// RecoverAccount revokes all credentials of an account that was shared, and suspends its stored work.
+// RecoverAccount revokes all credentials of an account that was shared, and suspends its background work.
 func (c *Client) RecoverAccount(ctx context.Context, account string) (k Recovery, err error) {
 	return k, c.call(ctx, http.MethodPost, "region/recoveries/"+url.PathEscape(account), nil, &k)
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/replication"
 )
 
-// Each route exists for the operator, with all buckets, and for any account, with its own buckets.
+// Each replication route has two variants: one for the operator, covering all buckets, and one for any account,
+// covering its own.
 
 // replicationAccount returns the account whose buckets a call is about, or "" for all accounts.
 func (h *handler) replicationAccount(r *http.Request) string {
@@ -72,7 +73,8 @@ func (h *handler) syncReplicas(r *http.Request) (any, error) {
 	return page, err
 }
 
-// addReplication adds the sum of all backlogs to a status. Queues that fail or age are symptoms of their nodes.
+// addReplication adds the total replication backlog to s. Failing or lagging queues are reported separately, as
+// problems of their nodes.
 func (h *handler) addReplication(ctx context.Context, s *Status) {
 	all, err := cluster.Within(ctx, &h.overdue, cluster.ReadTimeout,
 		func(ctx context.Context) ([]replication.Backlog, error) {
@@ -102,8 +104,8 @@ func replicationPath(own bool) string {
 	return "replication/"
 }
 
-// ReplicationBacklogs returns what waits or has failed in a bucket, or in all buckets if bucket is "". With own, the
-// call is that of the bucket's account, and not the operator's.
+// ReplicationBacklogs returns a bucket's pending and failed replication, or every bucket's if bucket is "". If own is
+// set, it calls as the bucket's account rather than as the operator.
 func (c *Client) ReplicationBacklogs(
 	ctx context.Context, own bool, bucket string,
 ) (all []replication.Backlog, err error) {

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Ring is the state of the ring.
+// Ring is the state of the ring, which divides object data into partitions and assigns their replicas to devices.
 type Ring struct {
 	Version    uint64  `json:"version"`
 	Partitions int     `json:"partitions"`
@@ -84,7 +84,7 @@ type Plan struct {
 	Flows      []Flow  `json:"flows"`
 	Balance    float64 `json:"balance"` // after the first step
 	Dispersion float64 `json:"dispersion"`
-	Fragments  int     `json:"fragments"`          // fragments of partitions that the first step moves
+	Fragments  int     `json:"fragments"`          // erasure-coded fragments that the first step moves
 	Converts   string  `json:"converts,omitempty"` // see cluster.Conversion
 
 	Forecast repair.Forecast `json:"forecast"`
@@ -122,7 +122,7 @@ func (h *handler) describeRing(ctx context.Context) Ring {
 	return r
 }
 
-// device combines the data of the ring and of the pool about a device.
+// device builds a Device from the blob pool's usage figures and the ring's report.
 func device(u blobpool.DeviceUsage, rep ring.DeviceReport) Device {
 	d := Device{
 		ID: uint16(u.Device.ID), Path: u.Device.Hint, Zone: u.Device.Zone, Weight: u.Device.Weight,
@@ -255,7 +255,7 @@ func (h *handler) applyChange(ctx context.Context, c Change) (Device, error) {
 		}
 	}
 	var p repair.Proposal
-	if c.Verb == "fail" { // is never refused, and waits for no disk
+	if c.Verb == "fail" { // failing a device is never refused, and does not wait for any disk
 		_, err = h.Devices.Manager.Change(ctx, change(c, ring.Device{}))
 	} else {
 		p, err = h.Devices.Manager.Request(ctx, change(c, ring.Device{}))
@@ -314,7 +314,7 @@ func (h *handler) plan(r *http.Request) (any, error) {
 		if c.Device == nil {
 			return nil, errs.New(errs.Invalid, "", "specify the device to add")
 		}
-		if callOf(r).account != "" { // the plan would tell about any path of the server
+		if callOf(r).account != "" { // the plan would let a remote caller probe any path on the server
 			return nil, errs.New(errs.Invalid, "", "this addition cannot be planned, because "+socketOnly)
 		}
 		var err error

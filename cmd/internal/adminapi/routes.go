@@ -10,22 +10,22 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// prefix begins the path of every route.
+// prefix is the path prefix of every route.
 const prefix = "/admin/v1/"
 
-// Reach describes who may call a route on the endpoint, if IAM allows its action. The socket serves all routes.
+// Reach describes who may call a route on the public endpoint, subject to IAM. The admin socket serves all routes.
 type Reach string
 
 // The reaches.
 const (
 	AnyAccount Reach = "any account" // the route is about the caller's own account
-	Operator   Reach = "operator"    // principals of the account of the server's root
-	SocketOnly Reach = "socket"      // nobody
+	Operator   Reach = "operator"    // principals in the server root user's account
+	SocketOnly Reach = "socket"      // not available on the public endpoint
 )
 
 // Route is an action of the admin API.
 type Route struct {
-	Action string // policies put "aureole:" before it
+	Action string // the IAM action, without the "aureole:" prefix
 	Method string
 	Path   string // below /admin/v1/, with the wildcards of http.ServeMux
 	Reach  Reach
@@ -160,10 +160,10 @@ func Routes() []Route {
 	}
 }
 
-// createJoinToken is the action that gives away all data and secrets.
+// createJoinToken is especially sensitive: a join token gives access to all data and secrets.
 const createJoinToken = "CreateJoinToken"
 
-// callIAM is the action whose calls IAM's front end records itself.
+// callIAM is not audited here, because the IAM front end records its calls.
 const callIAM = "CallIAM"
 
 // needsAllRecords reports whether the route needs records that a compute-only node may not read.
@@ -187,7 +187,7 @@ func (rt *Route) wildcards() map[int]string {
 	return names
 }
 
-// checkQuery rejects parameters that would have no effect, so that the audit log cannot show what the action has not
+// checkQuery rejects unknown and repeated query parameters, so that the audit log shows only values that the action
 // used.
 func (rt *Route) checkQuery(query url.Values) error {
 	for name, values := range query {

@@ -18,9 +18,9 @@ import (
 
 // Config holds what a Server needs before the other parts have started.
 type Config struct {
-	// Readiness returns the reasons why requests cannot be served, and what else does not work.
+	// Readiness returns the reasons why requests cannot be served, and any degraded features.
 	Readiness func(context.Context) (reasons, limits []string)
-	// WaitingFor returns what keeps the server from finishing its start. It is called only before Enable.
+	// WaitingFor lists the conditions that are blocking startup. It is called only before Enable.
 	WaitingFor func(context.Context) []string
 
 	Metrics http.Handler // for /metrics
@@ -29,7 +29,8 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-// Server serves operators. It is started before the other parts, so that a slow start can be told from a dead process.
+// Server serves health checks, metrics and the admin API. It is started before the other parts, so that a slow start
+// can be told from a dead process.
 type Server struct {
 	cfg     Config
 	api     atomic.Pointer[http.Handler] // nil until Enable is called

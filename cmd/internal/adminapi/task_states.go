@@ -17,13 +17,13 @@ const maxKeptMissing = 100
 type TaskState struct {
 	Task    string `json:"task"`
 	Running bool   `json:"running"`
-	// Progress is the part of the partitions, from 0 to 1, that a running scrub has verified.
+	// Progress is the fraction of the partitions, from 0 to 1, that a running scrub has verified.
 	Progress *float64    `json:"progress,omitempty"`
 	Ended    time.Time   `json:"ended,omitzero"`
 	Result   *TaskResult `json:"result,omitempty"`
 	Error    string      `json:"error,omitempty"`
 
-	runs int // at the moment
+	runs int // number of runs in progress
 }
 
 // Tasks keeps the states of the tasks, and owns the runs that no request waits for.

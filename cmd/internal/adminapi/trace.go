@@ -16,7 +16,7 @@ func (h *handler) trace(r *http.Request) (any, error) {
 	return h.Tracer.Poll(r.Context(), trace.Query{Reader: r.URL.Query().Get("reader"), Filter: filter})
 }
 
-// Trace returns the requests since the last call with the same parameter reader.
+// Trace returns the requests traced since the previous call with the same "reader" parameter.
 func (c *Client) Trace(ctx context.Context, query url.Values) (p trace.Page, err error) {
 	return p, c.call(ctx, http.MethodGet, "trace?"+query.Encode(), nil, &p)
 }

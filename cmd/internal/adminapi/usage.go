@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 )
 
-// Usage is what an account holds.
+// Usage is an account's resource usage.
 type Usage struct {
 	AccountID string `json:"account"`
 	Operator  bool   `json:"operator"` // it is the operator's account
@@ -27,7 +27,8 @@ type QuotaUsage struct {
 	Limit int64  `json:"limit"` // may be Unlimited
 }
 
-// usage reads only counters: those of the account, and those of each of its buckets.
+// usage returns the usage of the caller's account. It is cheap, because it reads only per-account and per-bucket
+// counters.
 func (h *handler) usage(r *http.Request) (any, error) {
 	account := cmp.Or(callOf(r).account, h.operatorAccount())
 	stored, err := h.Objects.Quotas.AccountUsage(r.Context(), account)

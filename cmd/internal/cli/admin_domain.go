@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 )
 
-// adminDomain returns the command that says whose public zones the name server serves.
+// adminDomain returns the command that controls which accounts' public hosted zones the DNS server serves.
 func (p *program) adminDomain() *cobra.Command {
 	grant := p.call("grant DOMAIN ACCOUNT", "Grant a domain to an account", 2, "DOMAIN ACCOUNT",
 		func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {

@@ -40,7 +40,8 @@ func accountFlag(c *cobra.Command, account *string) *cobra.Command {
 	return c
 }
 
-// adminUser returns the command for the roots of accounts, which IAM's API can neither create nor give a first key.
+// adminUser returns the command that manages root users. The IAM API can neither create one nor issue its first access
+// key.
 func (p *program) adminUser() *cobra.Command {
 	var n adminapi.NewAccount
 	create := p.call("create NAME",
@@ -66,7 +67,7 @@ func (p *program) adminUser() *cobra.Command {
 		create, accountFlag(remove, &account), p.adminKey())
 }
 
-// adminKey returns the command for the access keys of roots.
+// adminKey returns the command that manages root users' access keys.
 func (p *program) adminKey() *cobra.Command {
 	var account string
 	var k adminapi.NewAccessKey

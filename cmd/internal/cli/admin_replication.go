@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/replication"
 )
 
-// maxShownDifferences is how many versions of a bucket the command sync names.
+// maxShownDifferences is the maximum number of differing versions that the sync command prints per bucket.
 const maxShownDifferences = 20
 
 // replicationCommand holds the flags of the commands for replication.
@@ -177,9 +177,10 @@ func (r *replicationCommand) syncBucket(ctx context.Context, cl *adminapi.Client
 	return nil
 }
 
-// wait returns when all that is queued now has a result. Later writes do not prolong it.
+// wait blocks until every version that is queued now has been replicated or has failed. It does not wait for later
+// writes.
 func (r *replicationCommand) wait(ctx context.Context, cl *adminapi.Client, bucket string) error {
-	const reportEvery, clockSkew = 30 * time.Second, 5 * time.Second // the nodes' clocks give the entries their age
+	const reportEvery, clockSkew = 30 * time.Second, 5 * time.Second // entry ages are measured by the nodes' clocks
 	started, reported := time.Now(), time.Now()
 	for {
 		waited := time.Since(started)

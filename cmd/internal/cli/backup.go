@@ -30,7 +30,7 @@ const passphraseEnv = "AUREOLE_BACKUP_PASSPHRASE"
 // autoRate chooses a rate that leaves the server enough of the disk's throughput.
 const autoRate = "auto"
 
-// placeFlags are the flags that all commands for backups share.
+// placeFlags are the flags for accessing a backup destination, shared by all backup commands.
 type placeFlags struct {
 	endpoint   string
 	passphrase string // name of a file
@@ -196,7 +196,7 @@ node.key elsewhere: a restored server cannot start without it.`,
 		}
 		var m *backup.Manifest
 		if err == nil {
-			if p.network.Virtual == nil { // or the command shares its process with the servers of a test
+			if p.network.Virtual == nil { // not in cloudtest, where the servers share this process
 				platform.YieldToOthers()
 			}
 			m, err = recovery.Backup(ctx, repo, &s, o)
@@ -228,7 +228,7 @@ node.key elsewhere: a restored server cannot start without it.`,
 	return c
 }
 
-// recordBackup tells the server about a backup. The backup is good even if the server cannot note that.
+// recordBackup tells the server about a backup. A failure is only a warning, since the backup itself is valid.
 func (p *program) recordBackup(c *cobra.Command, repo *backup.Repository, m *backup.Manifest, place backups.Place) {
 	err := p.onSocket(c, func(ctx context.Context, cl *adminapi.Client) error {
 		return cl.RecordBackup(ctx, backups.Backup{
@@ -266,7 +266,7 @@ func (p *program) backupOptions(c *cobra.Command, f *placeFlags, keys string) (o
 	return o, err
 }
 
-// quiet returns a logger for packages of the server that a command uses.
+// quiet returns an errors-only logger, for server packages that a command calls.
 func (p *program) quiet() *slog.Logger {
 	return slog.New(slog.NewTextHandler(p.err, &slog.HandlerOptions{Level: slog.LevelError}))
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/backup"
 )
 
-// place describes a location for the server, which has neither the directory nor the variables of this command.
+// place builds a self-contained backup destination for the server, which shares neither this command's working
+// directory nor its environment.
 func (p *program) place(location string, f *placeFlags) (place backups.Place, err error) {
 	if place.Passphrase, err = p.readPassphrase(f); err != nil {
 		return place, err
@@ -36,7 +37,8 @@ func (p *program) place(location string, f *placeFlags) (place backups.Place, er
 	return place, err
 }
 
-// onSocket calls the server of the data directory. In commands for backups, --endpoint-url names another server.
+// onSocket calls f with a client for the admin socket in the data directory. Backup commands cannot use --endpoint-url
+// for this, because there it names the backup destination's server.
 func (p *program) onSocket(c *cobra.Command, f func(context.Context, *adminapi.Client) error) error {
 	cl, err := p.socketClient(c)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/controller"
 )
 
-// greet tells the user who has started a server what to do next, and mentions the guests that other servers have left.
+// greet prints the startup banner if the output is a terminal, and warns about guests abandoned by other servers on
+// this machine.
 func (p *program) greet(
 	ctx context.Context, s *server.Server, cfg config.Config, memory config.Memory, log *slog.Logger,
 ) {

@@ -42,7 +42,7 @@ const (
 	ExitInUse   = 3 // another process uses the data directory
 	ExitSchema  = 4 // the data directory is from a newer version, or is no data directory
 	ExitForced  = 5 // a second signal ended the shutdown early
-	ExitSkipped = 6 // a migration has reached its end, but something could not be migrated
+	ExitSkipped = 6 // a migration finished, but skipped some items
 )
 
 // program holds what every command needs.
@@ -93,8 +93,8 @@ func (p *program) root() *cobra.Command {
 		SilenceErrors: true,
 		Args:          args(0, ""),
 	}
-	// Not cobra's own flag with SetVersionTemplate: once text/template is linked, the linker keeps every exported
-	// method of every type, which makes the binary much larger.
+	// Avoid cobra's built-in version flag and SetVersionTemplate: once text/template is linked, the linker keeps every
+	// exported method of every type, which makes the binary much larger.
 	version := root.Flags().BoolP("version", "v", false, "print the version")
 	root.RunE = func(c *cobra.Command, _ []string) error {
 		if !*version {

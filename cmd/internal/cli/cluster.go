@@ -123,7 +123,7 @@ The exit status is 0 even if there are problems, and 1 if this node is stopped o
 	return c
 }
 
-// printClusterVersion prints the version of a status.
+// printClusterVersion prints the cluster version, and the version that it will advance to after a rolling upgrade.
 func printClusterVersion(w io.Writer, v kv.Version) {
 	fmt.Fprintf(w, "Cluster version: %d", v)
 	if v < kv.ProgramVersion {
@@ -169,7 +169,7 @@ func printVerdict(w io.Writer, c cluster.Status) {
 	case c.Summary != "":
 		fmt.Fprintln(w, c.Summary)
 	case len(c.Nodes) == 0:
-	// An older release has responded, as during an upgrade.
+	// The remaining cases handle an older release that sends no summary, as during a rolling upgrade.
 	case c.Problem != "":
 		fmt.Fprintf(w, "This node serves no requests: %s\n", c.Problem)
 	case c.Tolerates > 0 && c.PendingVotes == 0 && c.PendingReplicas == 0:

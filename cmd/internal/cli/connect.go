@@ -26,7 +26,7 @@ The endpoint and credentials come from the AWS environment variables (AWS_ENDPOI
 AWS_ACCESS_KEY_ID, AWS_CA_BUNDLE, ...) or from a profile. Without them, the command uses the data
 directory's server as its root user.`
 
-// guestCommand holds what the commands that reach a guest have in common.
+// guestCommand holds the state shared by the ssh, tunnel and console commands.
 type guestCommand struct {
 	*program
 	options  remote.Options
@@ -118,7 +118,7 @@ an instance ID as the host name:
 		}
 		var stream *remote.Stream
 		err = g.whileStarting(ctx, "accept connections", func() (err error) {
-			if key != nil { // at each try, because a boot may take longer than the key lasts
+			if key != nil { // resend on each try, because the key may expire before the guest has booted
 				if err := g.client.SendKey(ctx, g.instance, *user, string(key)); err != nil {
 					return err
 				}
@@ -224,7 +224,7 @@ func (g *guestCommand) relay(ctx context.Context, stream *remote.Stream, withEsc
 	}
 }
 
-// activeWriter tells whether its writer is in use.
+// activeWriter wraps a writer and signals its activity, so that relay can tell when the guest is quiet.
 type activeWriter struct {
 	io.Writer
 	active chan struct{} // gets a value after each write

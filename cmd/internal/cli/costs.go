@@ -21,7 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/usage/price"
 )
 
-// usage returns the command for the bill of all accounts.
+// usage returns the command that reports every account's usage and costs.
 func (p *program) usage() *cobra.Command {
 	var month string
 	var asCSV, asJSON bool

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// checkFirewalls finds out whether the packets of guests pass the firewalls that other programs keep on the host.
+// checkFirewalls checks whether guest traffic passes the host's other firewalls, such as Docker's, ufw and firewalld.
 func checkFirewalls(ctx context.Context, dir string, cfg config.Config) []finding {
 	if os.Geteuid() != 0 {
 		return []finding{{"firewall", unchecked, "only root can send a probe", "Run this check with sudo."}}
@@ -43,7 +43,7 @@ func checkFirewalls(ctx context.Context, dir string, cfg config.Config) []findin
 	return all
 }
 
-// judgeForwarding judges the result of a probe.
+// judgeForwarding turns the result of a forwarding probe into a finding.
 func judgeForwarding(cfg config.Config, serving bool, active []hostfw.Program, blocked []link.Way) finding {
 	mode := hostfw.Mode(cfg.HostFirewall)
 	if len(blocked) == 0 {
@@ -59,7 +59,7 @@ func judgeForwarding(cfg config.Config, serving bool, active []hostfw.Program, b
 	}
 	result := problem
 	if !slices.ContainsFunc(blocked, func(w link.Way) bool { return !w.IPv6 }) {
-		result = warning // guests may have no IPv6
+		result = warning // only IPv6 is blocked, which guests may not use
 	}
 	cure := hostfw.Firewalls{Prefix: cfg.HostPrefix}.Cure(mode, active)
 	return finding{"firewall", result, hostfw.Describe(blocked), strings.ToUpper(cure[:1]) + cure[1:] + "."}

@@ -45,7 +45,7 @@ func checkGuests(ctx context.Context, dir string, cfg config.Config) []finding {
 			all[n].Result = warning
 		}
 	}
-	m, _ := datadir.ReadManifest(dir) // without a data directory, all guests are those of others
+	m, _ := datadir.ReadManifest(dir) // without a data directory, every guest belongs to another server
 	for _, left := range abandoned(ctx, guestsOfMachine(ctx, cfg), m.ID) {
 		all = append(all, finding{"guests", warning, left.What, left.Fix})
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// checkAddresses describes who reaches the guests of this host.
+// checkAddresses checks the public address pool and IPv6 support, which determine how guests can be reached.
 func checkAddresses(cfg config.Config) []finding {
 	t, err := link.ReadTopology()
 	if err != nil {

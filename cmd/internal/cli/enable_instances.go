@@ -15,11 +15,11 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 )
 
-// instancePackages are the packages of Debian that virtual machines need. The setup of the tests reads this line.
+// instancePackages are the Debian packages that virtual machines need. The test setup reads this line.
 const instancePackages = "libvirt-daemon-system qemu-system-x86 qemu-utils ovmf iproute2 nftables e2fsprogs"
 
-// The package's drop-in for a server with guests, and the link that activates it. The name of the link makes systemd
-// read the drop-in after those of the administrator.
+// The packaged systemd drop-in for a server with guests, and the link that activates it. The name of the link makes
+// systemd read the drop-in after those of the administrator.
 const (
 	guestsDropIn = "/usr/share/aureole/guests.conf"
 	guestsLink   = "/etc/systemd/system/aureole.service.d/zz-guests.conf"
@@ -56,8 +56,8 @@ unless host-firewall is set to check or off.`,
 	}
 }
 
-// switchToRoot makes the service run as root. It restarts a server that runs, but starts none: the first start founds a
-// region, and the administrator may want to choose disks or a cluster before that.
+// switchToRoot makes the service run as root. It restarts a running server, but does not start a stopped one: the first
+// start creates a region, and the administrator may want to choose disks or a cluster before that.
 func (p *program) switchToRoot(ctx context.Context, cfg config.Config) error {
 	active := exec.CommandContext(ctx, "systemctl", "--quiet", "is-active", "aureole").Run() == nil
 	if err := linkDropIn(); err != nil {
@@ -65,7 +65,7 @@ func (p *program) switchToRoot(ctx context.Context, cfg config.Config) error {
 	}
 	commands := [][]string{{"systemctl", "daemon-reload"}, {"systemctl", "stop", "aureole"}}
 	for _, dir := range slices.Concat(cfg.Data, cfg.StoreDirs, []string{cfg.InstanceDir}) {
-		if _, err := os.Stat(dir); err == nil { // the files of running emulators keep their owners
+		if _, err := os.Stat(dir); err == nil { // --from leaves the files of running QEMU processes alone
 			commands = append(commands, []string{"chown", "-R", "--from=aureole", "root:root", dir + "/"})
 		}
 	}

@@ -100,8 +100,8 @@ func (p *program) serveEphemeral(c *cobra.Command) error {
 	})
 }
 
-// withEphemeral calls use while a server on a temporary directory serves, and then removes the directory. The context
-// of use ends if the server fails.
+// withEphemeral starts a server on a temporary directory, calls use, and then removes the directory. use's context is
+// cancelled if the server fails.
 func (p *program) withEphemeral(
 	c *cobra.Command, use func(context.Context, *server.Server, []variable) error,
 ) (err error) {
@@ -178,7 +178,8 @@ func ephemeralDir(parent string) (dir string, remove func() error, err error) {
 }
 
 // lockDir locks a directory without waiting. remove removes the guests of its server and then the directory, and
-// releases the lock. The files of the directory say what to remove, so no other user may be able to write there.
+// releases the lock. Files in the directory determine what is removed, so lockDir rejects a directory that other users
+// can write to.
 func lockDir(dir string) (remove func() error, err error) {
 	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {

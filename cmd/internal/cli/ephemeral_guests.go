@@ -22,15 +22,16 @@ import (
 )
 
 const (
-	// footprintFile is in the directory of an ephemeral server from the time when the server may have guests.
+	// footprintFile records the host resources to clean up after an ephemeral server. It is written to the server's
+	// directory before any guest can start.
 	footprintFile = "footprint.json"
 	purgeTimeout  = 2 * time.Minute
 	// networkSlots is the number of ephemeral servers with guests that a host can have at a time.
 	networkSlots = 256
 )
 
-// prepareGuests records in dir what purgeGuests must remove, and gives a running server the tiny image. A server
-// without an image cannot have had a guest before.
+// prepareGuests records in dir what purgeGuests must remove, and gives a running server the tiny image. No guest can
+// predate the record, because the server has no image until then.
 func (p *program) prepareGuests(ctx context.Context, s *server.Server, dir string) error {
 	if !s.RunsVMs() {
 		return nil

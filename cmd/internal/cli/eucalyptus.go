@@ -71,8 +71,8 @@ func (p *program) writeEucalyptus(ctx context.Context, dir string, keys credenti
 	return err
 }
 
-// replaceOwnFiles writes files that only their owner can read. It writes nothing if one of the files exists and is from
-// elsewhere: the eucarc of the old cloud may have the only copy of its keys.
+// replaceOwnFiles writes files that only their owner can read. It writes nothing if one of the files exists and was not
+// written by this command: the eucarc of the old cloud may have the only copy of its keys.
 func replaceOwnFiles(dir string, files map[string]string) error {
 	const mark = "# Written by aureole env --eucalyptus.\n"
 	for name := range files {
@@ -99,7 +99,7 @@ func replaceOwnFiles(dir string, files map[string]string) error {
 	return nil
 }
 
-// bundleCertificate returns the account of the keys, and the certificate for the account's bundles.
+// bundleCertificate returns the account that owns the access key, and the certificate for its AMI bundles.
 func bundleCertificate(
 	ctx context.Context, keys credentials, s datadir.Server,
 ) (account, certificate string, err error) {

@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// surveyTimeout is how long libvirt may take to list guests for a remark.
+// surveyTimeout limits how long libvirt may take to list guests for an advisory message.
 const surveyTimeout = 3 * time.Second
 
 // guestsOfMachine returns the guests of all servers on this machine, or none if they cannot be listed. Only root asks,
@@ -35,7 +35,7 @@ func guestsOfMachine(ctx context.Context, cfg config.Config) []libvirt.Guest {
 	return guests
 }
 
-// instanceDirOf returns the directory of instances that has the files of a guest, or "" if that is not known.
+// instanceDirOf returns the instance directory (--instance-dir) that holds a guest's files, or "" if that is not known.
 func instanceDirOf(g libvirt.Guest) string {
 	if parent := filepath.Dir(filepath.Dir(g.ConsoleLog)); filepath.Base(parent) == "instances" {
 		return filepath.Dir(parent)
@@ -43,12 +43,13 @@ func instanceDirOf(g libvirt.Guest) string {
 	return ""
 }
 
-// instanceDir returns the directory of instances of a server.
+// instanceDir returns a server's instance directory.
 func instanceDir(cfg config.Config) string {
 	return cmp.Or(cfg.InstanceDir, filepath.Join(datadir.Home(cfg.Data), "machines"))
 }
 
-// abandoned describes the running guests that belong neither to the server self nor to another one that is seen to run.
+// abandoned reports running guests whose server is not known to be running. It ignores the guests of the server with
+// the id self.
 func abandoned(ctx context.Context, guests []libvirt.Guest, self string) (all []health.Problem) {
 	counts, dirs := map[string]int{}, map[string]string{}
 	for _, g := range guests {
@@ -127,8 +128,8 @@ have to exist. The command requires root, and fails while a server is running on
 	return c
 }
 
-// powerOff removes the guests whose files are in the directory of instances. It does not go by their owner: a copy of a
-// data directory has the same id as the original, and a new directory at the same path has another.
+// powerOff removes the guests whose files are in the instance directory. It does not select them by owner id: a copy of
+// a data directory has the same id as the original, and a new directory at the same path has another.
 func (p *program) powerOff(ctx context.Context, cfg config.Config) error {
 	if _, err := os.Stat(cfg.LibvirtSocket); errors.Is(err, os.ErrNotExist) {
 		fmt.Fprintln(p.out, "libvirt is not running; skipped the search for guests")

@@ -16,7 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// fence returns the command for the process that a server starts to fence the VMs that other hosts may take over.
+// fence returns the hidden command for the server's fencing process, which stops local VMs before other hosts may take
+// them over.
 func (p *program) fence() *cobra.Command {
 	return &cobra.Command{
 		Use: "fence", Hidden: true, Args: args(0, ""), RunE: func(*cobra.Command, []string) error {
@@ -25,8 +26,8 @@ func (p *program) fence() *cobra.Command {
 	}
 }
 
-// reserveNetwork replaces the default prefix and public addresses of a server with guests by ones that no other server
-// of the host has. They are reserved until release is called.
+// reserveNetwork gives an ephemeral server with real guests an interface name prefix and a public address range that no
+// other server on the host uses. It replaces only default settings. The reservation lasts until release is called.
 func reserveNetwork(cfg *config.Config) (release func(), err error) {
 	if cfg.Hypervisor != "libvirt" {
 		return func() {}, nil
@@ -36,7 +37,7 @@ func reserveNetwork(cfg *config.Config) (release func(), err error) {
 	}
 	for _, slot := range rand.Perm(networkSlots) {
 		prefix := fmt.Sprintf("e%02x", slot)
-		// The name of an abstract socket is free again when its process ends.
+		// An abstract socket serves as the lock, because the kernel frees it when the process exits.
 		lock, err := net.ListenPacket("unixgram", "@aureole/ephemeral/"+prefix)
 		if errors.Is(err, syscall.EADDRINUSE) {
 			continue

@@ -76,8 +76,8 @@ func (p *program) listReleases() error {
 	return w.Flush()
 }
 
-// pull passes the download on to the server as it comes. A download that fails, also by its checksum, breaks off the
-// request before its end, and the server then keeps nothing.
+// pull streams a cloud image from its source to the server. If the download or its checksum fails, the upload is
+// aborted and the server keeps nothing.
 func (p *program) pull(
 	ctx context.Context, cl *adminapi.Client, r *distribution.Release, from distribution.Source,
 ) error {
@@ -127,8 +127,8 @@ func (p *program) pull(
 	return err
 }
 
-// upToDate returns the newest image that was pulled for a release, if the build is the same as one of those images or
-// is older. So a mirror that is behind does not take searches and parameters back to an old image.
+// upToDate returns the release's newest pulled image if build b was already pulled or is older, and nil otherwise. This
+// keeps a stale mirror from pointing searches and SSM parameters back at an old image.
 func upToDate(have []adminapi.Image, r *distribution.Release, b distribution.Build) *adminapi.Image {
 	pulled := slices.DeleteFunc(slices.Clone(have), func(img adminapi.Image) bool {
 		return img.Tags[releaseTag] != r.Name || img.Owner != r.Owner

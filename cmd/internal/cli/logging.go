@@ -10,10 +10,12 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 )
 
-// quietStart is how long a start on a terminal logs only warnings. A slower start has to say what it is doing.
+// quietStart is how long a server started on a terminal logs only warnings. After that, a slow startup logs its
+// progress.
 const quietStart = 3 * time.Second
 
-// serverLogger returns the log of a server, and warns there of variables that look like settings.
+// serverLogger returns the server's logger, after logging a warning for each environment variable that looks like a
+// setting but has no effect.
 func (p *program) serverLogger(cfg config.Config) *slog.Logger {
 	return p.warnOfVariables(newLogger(p.err, cfg))
 }

@@ -80,7 +80,8 @@ func followLiveHeap(configured int64, setPercent bool, quit <-chan struct{}) {
 	}
 }
 
-// growthPercent returns by how much a heap of live bytes may grow, of which a collection scans the given bytes.
+// growthPercent returns the GOGC value for a heap of live bytes, of which the garbage collector must scan scanned
+// bytes.
 func growthPercent(live, scanned int64) int64 {
 	garbage := min(max(minGarbage, garbageFactor*scanned), max(maxGarbage, live*minGCPercent/100))
 	return max(10, min(gcPercent, 100*garbage/live)/5*5) // in steps, because each change stops the world

@@ -22,7 +22,7 @@ import (
 
 const maxMigrationWorkers = 128
 
-// migrateFlags are the flags that the sources share.
+// migrateFlags are the flags that all migration sources share.
 type migrateFlags struct {
 	profile, sourceProfile, sourceRegion string
 	rate, report                         string
@@ -102,8 +102,8 @@ func (p *program) migrateObjects(c *cobra.Command, f *migrateFlags, o migrate.Op
 	})
 }
 
-// runMigration calls work, shows its progress here and in the console, and prints the report. The command and its flags
-// supply the kind, the dry run and the rate of o.
+// runMigration calls work, shows its progress here and in the console, and prints the report. It sets o.Kind, o.DryRun
+// and o.Rate from the command and its flags.
 func (p *program) runMigration(
 	c *cobra.Command, f *migrateFlags, o migrate.Options,
 	work func(context.Context, *migrate.Run, *migrate.Target) error,
@@ -131,7 +131,7 @@ func (p *program) runMigration(
 		return err
 	}
 	o.Account = to.Account
-	if f.report != "" { // a wrong path must not show only after hours
+	if f.report != "" { // fail on a bad path now, not hours later
 		if err := os.WriteFile(f.report, nil, 0o600); err != nil {
 			return fmt.Errorf("%w: --report: %v", errUsage, err)
 		}
@@ -176,7 +176,7 @@ func (p *program) showMigration(ctx context.Context, run *migrate.Run, to *migra
 	var showing sync.WaitGroup
 	showing.Go(func() {
 		for controller.Sleep(ctx, migration.ReportInterval) {
-			// A call that stop had canceled could overtake the final report.
+			// Do not cancel the call: the server might still apply it after the final report.
 			call, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 			_ = to.Publish(call, run.Progress()) // the migration notices a failed server itself
 			cancel()

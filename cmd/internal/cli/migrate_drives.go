@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/miniodrives"
 )
 
-// migrateDrives migrates a MinIO from its directories.
+// migrateDrives migrates a stopped MinIO deployment by reading its drives directly.
 func (p *program) migrateDrives(c *cobra.Command, f *migrateFlags, patterns []string) error {
 	if f.sourceProfile != "" || f.sourceRegion != "" {
 		return fmt.Errorf("%w: --source-profile and --source-region cannot be used with drives", errUsage)

@@ -53,15 +53,15 @@ pass the account's storage URL.
 		} else if err != nil {
 			return err
 		}
-		// The server names the account, so the name counts only together with that server.
+		// The Swift server supplies the account name, so qualify it with that server's host.
 		o := migrate.Options{Source: source.Account(), Identity: u.Host + " " + source.Account()}
 		return p.migrateObjects(c, f, o, source)
 	}
 	return c
 }
 
-// openStackCloud returns the settings of a cloud in clouds.yaml by the names of their variables, or the environment if
-// name is "".
+// openStackCloud returns a lookup function for the OS_* settings of the named clouds.yaml entry, or for the environment
+// if name is "".
 func (p *program) openStackCloud(name string) (getenv func(string) string, err error) {
 	if name == "" {
 		return p.getenv, nil

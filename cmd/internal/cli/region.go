@@ -51,7 +51,7 @@ func (p *program) region() *cobra.Command {
 	return c
 }
 
-// changePair returns a command with at most one argument, which prints the state of the pair after its change.
+// changePair returns a command with at most one argument, which prints the region pair's status after applying change.
 func (p *program) changePair(
 	name, short, argument string, change func(context.Context, *adminapi.Client, string) error,
 ) *cobra.Command {

@@ -46,7 +46,7 @@ func refuseEndpoint(c *cobra.Command, _ []string) error {
 	return nil
 }
 
-// dataDir returns a data directory that works, which has the files that commands need, and the settings.
+// dataDir returns a usable data directory, which holds the files that commands need, and the server's settings.
 func (p *program) dataDir(c *cobra.Command) (string, config.Config, error) {
 	cfg, _, err := config.LoadServed(c.Flags(), p.environToFindServer(c))
 	if err != nil {
@@ -86,8 +86,9 @@ func (p *program) hasDataDir(c *cobra.Command) bool {
 	return err == nil
 }
 
-// endpoint returns the endpoint that a command must call, or nil for the socket. A data directory wins over AWS's
-// variables, because "aureole env" sets those, and only the socket serves all actions, even without a majority.
+// endpoint returns the endpoint that a command must call, or nil for the socket. A local data directory takes
+// precedence over the AWS_* environment variables, because "aureole env" sets those, and only the socket serves all
+// actions, even without a quorum.
 func (p *program) endpoint(c *cobra.Command) (*remote.Client, error) {
 	o, ok := namedEndpoint(c)
 	named := o.Endpoint+o.Profile != ""

@@ -76,7 +76,7 @@ func (p *program) serveUntilSignal(ctx context.Context, cfg config.Config, memor
 			return err
 		}
 		log.Error("restarting to fetch the metadata store from the other nodes; check the disk", "err", err)
-		time.Sleep(time.Second) // the disk may damage every store
+		time.Sleep(time.Second) // avoid a tight loop if the disk keeps corrupting the metadata store
 	}
 }
 
@@ -115,7 +115,8 @@ func (p *program) runServer(
 }
 
 // signals returns a context that the first SIGINT, SIGTERM or SIGHUP cancels, and a channel that the second one closes.
-// A third one ends the process at once. SIGPWR cancels the context with server.ErrHostGoesDown, and does not count.
+// A third one ends the process at once. SIGPWR cancels the context with server.ErrHostGoesDown, and does not count
+// toward the three.
 func signals(parent context.Context) (ctx context.Context, force <-chan struct{}, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	forced := make(chan struct{})

@@ -36,7 +36,7 @@ unchanged. See ` + awshttp.MinIOPage + `.
 			return err
 		}
 		p.environ = environ
-		cfg, err := config.Load(nil, environ) // remembers nothing: a variable that is removed must lose its effect
+		cfg, err := config.Load(nil, environ) // no saved settings, so that unsetting a variable takes effect
 		if err != nil {
 			return err
 		}

@@ -148,8 +148,8 @@ func (g *guestCommand) proxyCommand(c *cobra.Command) (string, error) {
 // proxyArgument protects s from ssh, which replaces percent signs, and from the shell.
 func proxyArgument(s string) string { return quote(strings.ReplaceAll(s, "%", "%%"), `'\''`) }
 
-// sendNewKey writes a new key to file and file.pub, and sends the public key. The tunnel sends the key too, but an
-// error from here is not followed by ssh's own.
+// sendNewKey writes a new key to file and file.pub, and sends the public key. The tunnel sends the key too, but failing
+// here gives one clear error, without a second one from ssh.
 func (g *guestCommand) sendNewKey(ctx context.Context, file, user string) error {
 	_, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -182,7 +182,7 @@ func (p *program) runSSH(ctx context.Context, arguments []string) error {
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // so that ssh restores the terminal
 	err := cmd.Run()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return exitStatus(exit.ExitCode()) & sshFailed // -1 after a signal
+		return exitStatus(exit.ExitCode()) & sshFailed // maps -1, after a signal, to 255
 	} else if errors.Is(err, exec.ErrNotFound) {
 		return errors.New("ssh was not found; install the OpenSSH client (Debian: openssh-client)")
 	}

@@ -142,7 +142,7 @@ func printReport(w io.Writer, r adminapi.Status) error {
 	return t.Flush()
 }
 
-// printProblems prints each problem with its remedy and its page.
+// printProblems prints each problem with its remedy and its documentation page.
 func printProblems(w io.Writer, problems []health.Problem) {
 	for _, p := range problems {
 		fmt.Fprintf(w, "* %s\n", p.What)

@@ -15,7 +15,7 @@ func writeProvider(w io.Writer, keys credentials, s datadir.Server) error {
 		return err
 	}
 	var b strings.Builder
-	set := func(name, value string) { // HCL's strings are Go's, but also have templates
+	set := func(name, value string) { // HCL quotes strings like Go, but template sequences must be escaped too
 		fmt.Fprintf(&b, "  %s = %q\n", name, strings.NewReplacer("${", "$${", "%{", "%%{").Replace(value))
 	}
 	b.WriteString("# This block has the keys of the root account. Keep it out of version control.\nprovider \"aws\" {\n")

@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 )
 
-// FlagGroup is a task, and the flags for it in the order of the help.
+// FlagGroup is a section of the help: its title, and its space-separated flags in display order.
 type FlagGroup struct{ Title, Flags string }
 
 // FlagGroups returns the groups of a server's flags.

@@ -7,7 +7,7 @@ import (
 	"regexp"
 )
 
-// certifiable matches the names that the challenge TLS-ALPN-01 can prove: no wildcards, and no addresses.
+// certifiable matches the names that the ACME TLS-ALPN-01 challenge can validate: no wildcards or IP addresses.
 var certifiable = regexp.MustCompile(`^([a-z0-9-]{1,63}\.)+[a-z][a-z0-9-]{0,62}$`)
 
 func (c *Config) validateACME() error {

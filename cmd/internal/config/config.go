@@ -34,7 +34,8 @@ import (
 // maxInlineLimit is the largest object size that the caches and logs of the metadata store are designed for.
 const maxInlineLimit = 16 << 10
 
-// externalInlineLimit is the default with an external index, where a row takes about twice its size on each replica.
+// externalInlineLimit is the default InlineLimit with an external object index, where a row takes about twice its size
+// on each replica.
 const externalInlineLimit = 512
 
 // Config holds the settings of one server.
@@ -42,7 +43,7 @@ type Config struct {
 	Machine Machine
 
 	Data        []string // data directories; each has a device, and the first also has the metadata store
-	Remember    bool     // the first data directory remembers how it was served; see LoadServed
+	Remember    bool     // reuse the last start's settings, saved in the first data directory; see LoadServed
 	Listen      string   // host:port of the API
 	AdminListen string   // host:port of health and metrics; "off" for none
 	AdminHosts  []string // names allowed in the Host header on the admin listener, besides IP addresses and localhost
@@ -63,7 +64,7 @@ type Config struct {
 	StrictRegion   bool     // refuse signatures for other regions
 	SigV4Only      bool     // refuse signatures of version 2
 	RemoteAdmin    bool     // serve the operator's actions of the admin API on the endpoint
-	S3Dialect      string   // S dialect whose behaviour S3 follows where servers differ: aws or ceph
+	S3Dialect      string   // whose S3 behaviour to follow where implementations differ: aws or ceph
 	Zones          int      // number of availability zones: REGIONa, REGIONb, …
 	Domains        []string // domains for virtual-host addressing: BUCKET.NAME
 	WebsiteDomains []string // domains for websites: BUCKET.NAME
@@ -83,16 +84,16 @@ type Config struct {
 
 	PublicAddresses []string // ranges of the public addresses for instances
 	IPv6Addresses   string   // range of the IPv6 blocks of VPCs
-	PublicDomain    string   // domain of their names; empty if each address is its own name, or "off"
+	PublicDomain    string   // domain of instances' public DNS names; "" uses the address as the name; or "off"
 	DNSListen       string   // host:port of a name server for that domain; "" for none
 
 	DNSNames         []string // DNS names of the name servers, for the NS records of hosted zones
 	WebsiteAddresses []string // for alias records that lead to websites
 	GuestEndpoint    string   // whether guests reach the endpoint in their VPC: on, off, or its host name there
-	HostConnections  int      // size of the tables of tracked connections; 0 means the kernel's
+	HostConnections  int      // size of the conntrack tables; 0 means the kernel's limit
 	ShareWarmImages  bool     // instances of other accounts start from the saved memory of a warm image too
 	StoreReplicas    int      // 1 or 3; 0 keeps the last choice
-	StoreDirs        []string // have the metadata store instead of Data
+	StoreDirs        []string // directories for the metadata store, instead of Data
 
 	Join            string   // token of the cluster to join
 	ComputeOnly     bool     // join without a replica of the metadata store and without devices
@@ -110,7 +111,7 @@ type Config struct {
 	HostFirewall   string        // what to do about Docker, ufw and firewalld: open, check or off
 	HostServices   []string      // ports of this host that instances may reach besides the endpoint
 	GuestReach     []string      // private ranges that instances may connect to
-	RelayAbove     int           // hosts above which public addresses have relays; 0 means never
+	RelayAbove     int           // number of hosts above which public address traffic uses relays; 0 means never
 	PublicRouted   bool          // public addresses are reached from outside, so they are not masqueraded
 	EncryptOverlay bool          // packets of instances are encrypted between hosts
 	InstanceDir    string        // for disks and cached images; "" means a directory in the first data directory
@@ -122,8 +123,8 @@ type Config struct {
 	RoleRotation   time.Duration // interval after which an instance gets new credentials
 
 	CPUModel             string // CPU model that guests see; "" means the host's own CPU
-	MachineType          string // the board of guests; "" means the emulator's newest
-	NestedVirtualization bool   // owners may ask for it
+	MachineType          string // QEMU machine type for guests; "" means the newest
+	NestedVirtualization bool   // instance owners may request nested virtualization
 
 	OIDCPlainHTTP   bool     // identity providers on other hosts may be reached without TLS
 	EgressAddresses []string // ranges that tenants may make the server connect to, besides public addresses
@@ -162,11 +163,11 @@ type Config struct {
 	OrphanGrace time.Duration // minimum age of a blob that the server removes as an orphan
 
 	DeviceTimeout time.Duration // how long a device may be unreachable or broken before its replicas are created again
-	DiskTimeout   time.Duration // after which a call to the disk of a device is given up
+	DiskTimeout   time.Duration // timeout for one I/O call to a device's disk
 	ScrubInterval time.Duration // from the end of a device's scrub to the beginning of the next
 	ScrubRate     int64         // bytes per second and device; 0 means no limit
 	RepairRate    int64         // bytes per second; 0 means no limit
-	RepairShare   int           // percent of the time in which this node repairs while there are clients
+	RepairShare   int           // percent of time that this node spends on repair while it serves clients
 
 	DefaultOwnership  string // for new buckets: BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter
 	BlockPublicAccess bool   // default for new buckets
@@ -174,7 +175,7 @@ type Config struct {
 	DefaultTransition string
 
 	KeyCommand            string // prints the secret that the keys in the data directory are encrypted with
-	RecoveryPassphrase    string // opens these keys without that secret
+	RecoveryPassphrase    string // decrypts these keys without that secret
 	NewRecoveryPassphrase string // replaces RecoveryPassphrase
 
 	RootAccessKeyID     string // set these to choose the root's access key instead of a generated one
@@ -496,7 +497,7 @@ func (c *Config) validateData() error {
 	return makeAbsolute("store-dir", c.StoreDirs, seen)
 }
 
-// makeAbsolute changes the directories of a setting, and refuses those that were seen before.
+// makeAbsolute converts a setting's directories to absolute paths in place, and rejects duplicates.
 func makeAbsolute(setting string, dirs []string, seen map[string]bool) error {
 	for i, d := range dirs {
 		if d == "" {

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// validateConsole checks the settings of the web console, and writes its URLs as browsers write origins.
+// validateConsole checks the settings of the web console, and normalizes its URLs to browser origins.
 func (c *Config) validateConsole() error {
 	if c.ConsoleListen != "auto" && c.ConsoleListen != "off" {
 		if err := checkAddress("console-listen", c.ConsoleListen); err != nil {

@@ -15,7 +15,7 @@ func (c *Config) checkEgress() error {
 	return nil
 }
 
-// Egress returns the guard of a valid configuration.
+// Egress returns the guard for outbound connections to tenant-chosen addresses. c must be valid.
 func (c *Config) Egress() egress.Guard {
 	g := egress.Guard{Network: c.Machine.Network}
 	for _, text := range c.EgressAddresses {

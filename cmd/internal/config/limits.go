@@ -53,7 +53,7 @@ func newLimits(files int, memory int64, devices, replicas int, guests bool) Limi
 		left -= l.GuestSockets
 	}
 	if replicas > 1 {
-		replicas++ // the data that is being sent to them
+		replicas++ // one more buffer for the data being sent to the replicas
 	}
 	l.Uploads = max(min(maxConnections, int(memory/2/int64(memoryPerUpload+replicas*memoryPerReplica))), 16)
 	// one address may use half of the connections, and must leave uploads for others

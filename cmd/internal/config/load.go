@@ -60,7 +60,8 @@ func ephemeralDefaults() Config {
 	return defaults
 }
 
-// load replaces the settings of c with those that are given. If m is not nil, it adds the remembered ones.
+// load applies the flags, environment and config file on top of c. If m is not nil, it also applies the settings saved
+// at the last start.
 func load(fs *pflag.FlagSet, environ []string, c Config, m *Memory) (Config, error) {
 	if err := checkEnv(environ); err != nil {
 		return Config{}, err

@@ -5,8 +5,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
-// Machine is what the server takes from its computer and testing/synctest does not replace. The zero value is the real
-// computer. No setting changes it; package cloudtest does.
+// Machine holds the host dependencies that testing/synctest does not virtualize. The zero value uses the real host. No
+// setting changes it; only package cloudtest does.
 type Machine struct {
 	Network platform.Network
 	Clocks  clock.Machine

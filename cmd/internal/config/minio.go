@@ -55,7 +55,7 @@ func (m MinIO) Translate(environ []string) (translated, warnings []string, err e
 	if m.JSON {
 		env.set("log-format", "json")
 	}
-	// MinIO's console is usually given the port that metrics have here.
+	// MinIO's console commonly uses the port on which Aureole serves metrics by default.
 	if p := port(cmp.Or(env.get("admin-listen"), Default().AdminListen)); p != "" && p != "0" &&
 		(p == port(env.get("console-listen")) || p == port(env.get("listen"))) {
 		env.set("admin-listen", "off")
@@ -156,7 +156,8 @@ func (e minioEnv) setSecret(setting string, names ...string) error {
 	return nil
 }
 
-// setTLS also looks where MinIO's image has its certificates, so that an endpoint does not lose TLS unnoticed.
+// setTLS sets the certificate and key from dir. If dir is empty it searches MinIO's default directories, so that an
+// endpoint does not silently lose TLS.
 func (e minioEnv) setTLS(dir string) error {
 	dirs := []string{dir}
 	if dir == "" {

@@ -50,7 +50,7 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 	return l, nil
 }
 
-// QuotaDefaults returns the limits that the settings give to accounts without limits of their own.
+// QuotaDefaults returns the configured default quotas, which apply to accounts without an override.
 func (c *Config) QuotaDefaults() (quota.Limits, error) {
 	all := quota.Limits{quota.Instances: 10_000, quota.VCPUs: 20_000, quota.Volumes: 20_000}
 	var pool []netip.Prefix

@@ -19,21 +19,22 @@ func endpointSettings() []string {
 		"console-listen console-url console-endpoint tls-acme tls-acme-directory tls-acme-email trust-plain-http")
 }
 
-// rememberedSettings returns the settings that a data directory remembers. None is a secret.
+// rememberedSettings returns the settings that are saved in the data directory and reused at the next start. None is a
+// secret.
 func rememberedSettings() []string {
 	return append(endpointSettings(), strings.Fields("admin-listen require-mfa region zones hypervisor libvirt-socket "+
 		"store-dir instance-dir host-prefix public-addresses ipv6-addresses public-routed guest-reach "+
 		"region-listen")...)
 }
 
-// Memory is what a start takes from the last start, and what it leaves for the next.
+// Memory holds the settings restored from the server's previous start, and those to save for the next.
 type Memory struct {
 	Recalled []string        // the settings that were taken from the data directory, as flags
 	Next     *datadir.Served // nil if there is nothing to remember
 }
 
-// LoadServed is like Load, but takes some settings that are not given from the last start on the data directory. It
-// does not if there is a configuration file: a line that is removed from the file must lose its effect.
+// LoadServed is like Load, but unspecified rememberedSettings default to their values from the previous start. This is
+// disabled if there is a configuration file, because removing a line from the file must remove its effect.
 func LoadServed(fs *pflag.FlagSet, environ []string) (Config, Memory, error) {
 	var m Memory
 	c, err := load(fs, environ, Default(), &m)
@@ -43,7 +44,7 @@ func LoadServed(fs *pflag.FlagSet, environ []string) (Config, Memory, error) {
 	return c, m, nil
 }
 
-// Explain adds the recalled settings to an error of the start, because the user does not see them on the command line.
+// Explain adds the recalled settings to a startup error, because the user does not see them on the command line.
 func (m *Memory) Explain(err error) error {
 	if err == nil || len(m.Recalled) == 0 {
 		return err
@@ -58,7 +59,7 @@ func (m *Memory) recall(c *Config, origin map[string]string) error {
 		return err
 	}
 	var last map[string][]string
-	// Opening the directory reports the problem with it.
+	// An unreadable manifest is reported later, when the directory is opened.
 	if d, err := datadir.ReadManifest(datadir.Home(c.Data)); err == nil && d.Served != nil &&
 		slices.ContainsFunc(c.Data, func(p string) bool { return p == d.Served.Path || slices.Contains(d.Disks, p) }) {
 		last = d.Served.Settings

@@ -9,7 +9,7 @@ import (
 // Suggest returns the known name of a setting or flag that was probably meant by name, or "".
 func Suggest(name string, known []string) string {
 	name = strings.ToLower(strings.ReplaceAll(name, "_", "-"))
-	// what other servers call the settings
+	// Map the names that other servers use to Aureole's settings.
 	meant := map[string]string{
 		"port": "listen", "address": "listen", "addr": "listen", "bind": "listen", "host": "listen",
 		"dir": "data", "datadir": "data", "tls": "tls-self-signed", "verbose": "log-level", "debug": "log-level",
@@ -28,8 +28,8 @@ func Suggest(name string, known []string) string {
 	return ""
 }
 
-// checkEnv returns an error for a variable whose name belongs to a setting with a typing error. It accepts other
-// unknown names: Kubernetes, for example, sets AUREOLE_PORT for a service that is called aureole.
+// checkEnv returns an error for a variable that looks like a misspelled setting. It accepts other unknown names:
+// Kubernetes, for example, sets AUREOLE_PORT for a service that is called aureole.
 func checkEnv(environ []string) error {
 	const short = 5 // below this length, two edits make another word
 	known := []string{"config"}

@@ -26,7 +26,7 @@ const (
 
 // Build is a published image of a release.
 type Build struct {
-	// Version is the part of the file's name that changes. If none does, it is the date of the checksums.
+	// Version is the variable part of the file name or, if the name is fixed, the date of the checksum file.
 	Version  string
 	Checksum string // SHA-256 or SHA-512 in lower-case hexadecimal
 	url      *url.URL
@@ -106,7 +106,8 @@ func (b *Build) Open(ctx context.Context) (*Download, error) {
 	return d, nil
 }
 
-// fetchText returns a small file and the time of its last change, which is now if the server names no past time.
+// fetchText downloads a small file and returns it with its Last-Modified time. A missing or future time is replaced by
+// the current time.
 func fetchText(ctx context.Context, u *url.URL) (text string, changed time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()

@@ -2,7 +2,7 @@
 // parameters AWS has them. It finds the newest image and downloads it.
 //
 // A download is bounded in size and in time, and ends with an error instead of io.EOF unless it has the published
-// checksum. Where the distribution signs, the signature must be that of a key whose fingerprint this package knows. The
+// checksum. If the distribution signs its images, the signing key must match a fingerprint pinned in this package. The
 // package writes no files, and knows nothing of Aureole's server.
 package distribution
 
@@ -16,7 +16,7 @@ import (
 type Release struct {
 	Name  string // such as debian-12
 	Title string
-	User  string // who logs in
+	User  string // default login user
 	Base  string // the URL that a mirror replaces
 
 	// How the image is registered, as on AWS.
@@ -29,7 +29,7 @@ type Release struct {
 
 	directory string // below Base
 	file      string // the image, with * for the build if the name has one
-	build     string // a regular expression for that *
+	build     string // regular expression that matches the * in file
 	// sums is the file that lists the directory's images with their checksums. If it is empty, the server's listing of
 	// the directory names the images, and each has its checksum in FILE.sha512.
 	sums    string

@@ -20,12 +20,13 @@ const (
 	maxRedirects = 10
 )
 
-// Download is a response body. One goroutine reads it; the other methods are for any goroutine.
+// Download is a response body that is verified as it is read. Only one goroutine may call Read; the other methods are
+// safe for concurrent use.
 type Download struct {
 	url     *url.URL
 	ctx     context.Context
 	cancel  context.CancelFunc
-	stall   *time.Timer // runs while the server is awaited
+	stall   *time.Timer // cancels the download if the server stalls
 	body    io.ReadCloser
 	changed time.Time
 	size    int64
@@ -46,7 +47,7 @@ func Open(ctx context.Context, address string, limit int64) (*Download, error) {
 	return open(ctx, u, limit)
 }
 
-// parseURL does not repeat the address in its error, because the address may have a password.
+// parseURL parses an HTTP or HTTPS URL. The error omits the address, which may contain a password.
 func parseURL(address string) (*url.URL, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
@@ -71,7 +72,7 @@ func open(ctx context.Context, u *url.URL, limit int64) (_ *Download, err error)
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set("Accept-Encoding", "identity") // the checksum and the size are those of the file as it is
+	req.Header.Set("Accept-Encoding", "identity") // the published checksum and size refer to the unencoded file
 	resp, err := (&http.Client{CheckRedirect: checkRedirect}).Do(req)
 	if err != nil {
 		return nil, err
@@ -116,7 +117,7 @@ func shown(u *url.URL) string {
 	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()
 }
 
-// Read implements io.Reader. It returns io.EOF only if the file is whole, and has its checksum and its signature.
+// Read implements io.Reader. It returns io.EOF only if the file is complete and matches its checksum and signature.
 func (d *Download) Read(p []byte) (int, error) {
 	d.stall.Reset(stallTimeout)
 	n, err := d.body.Read(p)

@@ -15,7 +15,7 @@ import (
 // maxPoints limits the length of a series.
 const maxPoints = 1440
 
-// History has series by their names. Times are Unix seconds.
+// History holds time series by metric name. Times are Unix seconds.
 type History struct {
 	Start  int64              `json:"start"`
 	End    int64              `json:"end"`
@@ -39,7 +39,8 @@ const (
 	volumeFreeBytes                      = "volumeFreeBytes"
 )
 
-// Read returns the last complete minutes of a node, or of the region if node is empty.
+// Read returns the metrics of a node, or of the region if node is empty. They cover the given number of seconds up to
+// the last complete minute, with one point per period.
 func Read(ctx context.Context, store *metric.Store, node string, seconds, period int) (History, error) {
 	if most := int(metric.Retention.Seconds()); period <= 0 || period%60 != 0 || seconds <= 0 || seconds%period != 0 ||
 		seconds > most || seconds/period > maxPoints {

@@ -20,9 +20,9 @@ func (r *Requests) Observe(e *awshttp.Event) {
 	switch {
 	case e.Service == "s3":
 		r.s3.add(e.Duration)
-	case e.Service == "admin": // watching must not change the charts
+	case e.Service == "admin": // viewing the charts must not change them
 		return
-	case e.Operation != "sqs:ReceiveMessage": // which waits on purpose
+	case e.Operation != "sqs:ReceiveMessage": // long polling would distort the latency
 		r.api.add(e.Duration)
 	}
 	r.all.Add(1)
@@ -48,7 +48,7 @@ func one[T int64 | float64](name string, x T) metric.Value {
 	return metric.One(name, "None", float64(x))
 }
 
-// binsPerDoubling makes the middle of a bin differ from its durations by less than 5 %.
+// binsPerDoubling is the histogram's resolution. A duration is within 5% of its bin's midpoint.
 const binsPerDoubling = 8
 
 // histogram counts durations from a microsecond to about an hour.

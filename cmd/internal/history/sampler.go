@@ -17,9 +17,9 @@ import (
 type NodeSampler struct {
 	Node     string
 	Recorder *metric.Recorder
-	Requests *Requests // nil on a node that serves none
+	Requests *Requests // nil on a node that serves no requests
 
-	busy, idle float64 // seconds of all CPUs, at the last call
+	busy, idle float64 // cumulative CPU seconds at the previous Collect
 }
 
 // Collect is a metric.Collector. Calls must not overlap.
@@ -62,7 +62,7 @@ type CapacitySampler struct {
 	Metrics  *controller.Metrics
 }
 
-// Collect is a metric.Collector that works only on the coordinator.
+// Collect implements metric.Collector. Only the cluster's coordinator node records samples.
 func (s CapacitySampler) Collect(ctx context.Context, minute time.Time) {
 	if !kv.Coordinates(ctx, s.Store) {
 		s.Metrics.NoteRound("capacity-history", nil)

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 )
 
-// marker ends the part of a page that people write.
+// marker separates the handwritten part of a page from the generated part.
 const marker = `<!-- The rest is written by "go generate ./cmd/internal/manual". -->` + "\n"
 
 func (m manual) writeReference(root *cobra.Command) error {
@@ -38,7 +38,7 @@ func (m manual) update(name, generated string) error {
 	return os.WriteFile(name, []byte(head+marker+generated), 0o644)
 }
 
-// settings returns a table for each group of the server's help.
+// settings returns the settings reference: one Markdown table per flag group.
 func settings() string {
 	var b strings.Builder
 	left := config.Settings()
@@ -84,7 +84,7 @@ func writeCommands(b *strings.Builder, parent *cobra.Command) {
 		fmt.Fprintf(b, "\n%s %s\n\n`%s`\n", level, c.CommandPath(), c.UseLine())
 		help := strings.TrimSpace(cmp.Or(c.Long, c.Short+".") + "\n\n" + c.Example)
 		for paragraph := range strings.SplitSeq(help, "\n\n") {
-			if strings.Contains(paragraph, "  ") || strings.Contains(paragraph, "\t") { // has a layout
+			if strings.Contains(paragraph, "  ") || strings.Contains(paragraph, "\t") { // preformatted text
 				fmt.Fprintf(b, "\n```text\n%s\n```\n", paragraph)
 			} else {
 				fmt.Fprintf(b, "\n%s\n", inline(paragraph))

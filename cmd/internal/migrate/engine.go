@@ -18,20 +18,21 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
-// countAfter is the age at which a run begins to count its source. A shorter run needs no estimate of the time left.
+// countAfter is the delay before a run starts counting the source's objects to estimate the time left. Shorter runs
+// need no estimate.
 const countAfter = 3 * time.Second
 
 // Selection describes what Copy copies, and how.
 type Selection struct {
 	Buckets     []string // names in the source; none means all
 	Overwrite   bool     // write into buckets and over objects that are not from this source
-	KeepDeleted bool     // keep what an earlier run has copied, and the source no longer has
+	KeepDeleted bool     // keep previously copied data that the source has since deleted
 	NoUsers     bool
-	OpaqueETags bool // the source's ETags are no MD5 sums
+	OpaqueETags bool // the source's ETags are not MD5 digests
 	Workers     int  // versions that are read at once
 }
 
-// engine is one call of Copy.
+// engine holds the state of one Copy call.
 type engine struct {
 	Selection
 	run  *Run
@@ -39,11 +40,11 @@ type engine struct {
 	to   *Target
 	s3   *s3client.Client // S3 client of the target
 
-	failures atomic.Int64 // versions in a row for which the source was unavailable
+	failures atomic.Int64 // consecutive versions that failed because the source was unavailable
 }
 
-// Copy makes the target's buckets and identities equal to those of the source. What cannot be copied is a finding of
-// run. An error means that the run has not reached its end.
+// Copy makes the target's buckets and identities equal to those of the source. Items that cannot be copied are recorded
+// as findings in run's report. An error means that the run was aborted.
 func Copy(ctx context.Context, run *Run, from Source, to *Target, s Selection) error {
 	e := &engine{Selection: s, run: run, from: from, to: to, s3: s3client.New(to.AWS)}
 	defer e.s3.Close()
@@ -93,10 +94,10 @@ func (s Selection) choose(all []Bucket) (chosen []Bucket, err error) {
 	return chosen, nil
 }
 
-// errSourceDown ends a run that would otherwise skip all the rest, slowly.
+// errSourceDown aborts a run that would otherwise slowly fail on every remaining object.
 var errSourceDown = errors.New("the source is unavailable")
 
-// report returns an error that ends the run, and makes a finding of any other error.
+// report returns err if it is fatal to the run. Otherwise it records the item as skipped and returns nil.
 func (e *engine) report(ctx context.Context, kind, name string, err error) error {
 	switch {
 	case err == nil:
@@ -110,7 +111,8 @@ func (e *engine) report(ctx context.Context, kind, name string, err error) error
 	return nil
 }
 
-// count sets the totals of the progress. The copy meets the same errors, and reports them.
+// count totals the source's versions and bytes for the progress display. It ignores errors, because the copy hits and
+// reports the same ones.
 func (e *engine) count(ctx context.Context, buckets []Bucket) {
 	if !controller.Sleep(ctx, countAfter) {
 		return
@@ -161,12 +163,12 @@ func (e *engine) copyBucket(ctx context.Context, b Bucket) error {
 	return c.finishSettings(ctx)
 }
 
-// bucketCopy is the copy of one bucket.
+// bucketCopy holds the state for copying one bucket.
 type bucketCopy struct {
 	*engine
 	bucket   Bucket
 	settings Settings
-	existed  bool              // before this run
+	existed  bool              // the target bucket existed before this run
 	applied  map[string]uint64 // see migration.ClaimResult
 	listed   KeySet            // the versions of the source, and the keys with an error
 }
@@ -193,7 +195,7 @@ func (c *bucketCopy) create(ctx context.Context) error {
 			"</LocationConstraint></CreateBucketConfiguration>")
 	}
 	failure := c.send(ctx, s3client.Request{Method: http.MethodPut, Body: body})
-	if state, err = c.claim(ctx); !state.Exists { // a repeated request may have failed because of the first
+	if state, err = c.claim(ctx); !state.Exists { // a retry may have failed because the first attempt succeeded
 		return cmp.Or(err, failure)
 	}
 	return nil

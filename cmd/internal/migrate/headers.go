@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 )
 
-// describe fills in what the source says about an object. It returns an error if the target would refuse the result.
+// describe copies the source object's metadata into ch. It returns an error if the target would reject that metadata.
 func (ch *change) describe(o *Object) (err error) {
 	ch.Size, ch.ETag, ch.Verified, ch.notes = o.Size, o.ETag, o.Verified, slices.Clone(o.Notes)
 	for _, p := range o.Parts {
@@ -98,7 +98,8 @@ func (ch *change) setChecksum(a checksum.Algorithm, value, kind string) {
 	}
 }
 
-// lockOf returns an error for a lock that it does not understand, because a copy without the lock would be unprotected.
+// lockOf parses the Object Lock headers. Malformed values are an error, because a copy without its lock would be
+// unprotected.
 func lockOf(h http.Header) (l object.ObjectLock, err error) {
 	hold := slices.Index([]string{"", "ON", "OFF"}, strings.ToUpper(h.Get("X-Amz-Object-Lock-Legal-Hold")))
 	mode := slices.Index([]string{"", "GOVERNANCE", "COMPLIANCE"}, strings.ToUpper(h.Get("X-Amz-Object-Lock-Mode")))

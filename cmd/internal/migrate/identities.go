@@ -30,11 +30,12 @@ type entity struct {
 	} `xml:"PolicyVersionList>member"`
 }
 
-// identityCopy makes the identities below one path of IAM equal to those of the source, and changes no others.
+// identityCopy syncs the source's identities to one IAM path in the target. Identities outside that path are untouched.
 type identityCopy struct {
 	*engine
 	path string
-	// have holds the entities of the account, and done those that are as in the source; both by "KIND NAME".
+	// have holds the target account's existing entities, and done marks those already synced. Both are keyed by "KIND
+	// NAME".
 	have map[string]*entity
 	done map[string]bool
 }
@@ -77,7 +78,7 @@ func (e *engine) copyIdentities(ctx context.Context, source IdentitySource) erro
 	for _, u := range want.Users {
 		put("user", "users", u.Name, func(have *entity) error { return c.putUser(ctx, u, have) })
 	}
-	// A user that is skipped, or that the source has deleted, loses its keys. What is left then grants nothing.
+	// Deactivate the keys of users that were skipped or deleted from the source, so that they keep no access.
 	for id, have := range c.have {
 		if err != nil || have.UserName == "" || have.Path != c.path || wanted[id] {
 			continue
@@ -112,7 +113,8 @@ func (c *identityCopy) call(ctx context.Context, out any, action string, pairs .
 	return err
 }
 
-// change makes the calls, each an action with names and values, until a call fails.
+// change makes IAM calls in order and stops at the first failure. Each call is an action followed by parameter
+// name/value pairs.
 func (c *identityCopy) change(ctx context.Context, calls ...[]string) error {
 	for _, call := range calls {
 		if !c.run.DryRun {
@@ -196,7 +198,7 @@ func missing(all, except []string, call ...string) (calls [][]string) {
 	return calls
 }
 
-// putHolder creates a "User" or a "Group", and attaches its policies. What the operator has attached stays.
+// putHolder creates a "User" or a "Group", and attaches its policies. Policies attached by the operator are kept.
 func (c *identityCopy) putHolder(ctx context.Context, kind, name string, policies []string, have *entity) error {
 	if err := c.need("policy", policies...); err != nil {
 		return err
@@ -215,8 +217,8 @@ func (c *identityCopy) putHolder(ctx context.Context, kind, name string, policie
 		missing(attached, want, "Detach"+kind+"Policy", kind+"Name", name, "PolicyArn"))...)
 }
 
-// putUser gives a user an active key only if all its permissions were migrated, because a missing policy may deny
-// something.
+// putUser syncs a user. It activates the access key only if all permissions were migrated, because a missing policy may
+// contain a Deny.
 func (c *identityCopy) putUser(ctx context.Context, u User, have *entity) error {
 	if u.AccessKey == "" || u.SecretKey == "" {
 		return errors.New("the source has no key for the user")

@@ -21,11 +21,12 @@ const (
 	keysPerLookup = 200
 	senders       = 4        // batches that the target stores at once
 	maxWaiting    = 32 << 20 // bytes of the keys between the listing and the workers
-	// orderStep is the distance between versions with one time, in nanoseconds. A later run can insert between them.
+	// orderStep is the gap, in nanoseconds, between the sort positions of versions with equal timestamps. A later run
+	// can insert versions into the gap.
 	orderStep = 1000
 )
 
-// task is a version of the source, and what the target has under its name.
+// task pairs a source version with its current state in the target.
 type task struct {
 	name    object.VersionName
 	version Version
@@ -218,8 +219,9 @@ func (c *bucketCopy) lookUp(ctx context.Context, all []*task) error {
 	return nil
 }
 
-// setOrder gives the versions of a key, newest first, falling positions near their times. A version with an ID keeps
-// the position that it has in the target. The null version may have been written again, and so may have moved.
+// setOrder assigns decreasing sort positions, derived from modification times, to a key's versions, which are given
+// newest first. A version with an ID keeps its existing position in the target. The null version may have been
+// overwritten, so it can move.
 func setOrder(versions []*task) {
 	fixed := func(t *task) bool { return t.have.Order != 0 && t.name.ID != rows.NullVersion }
 	below, now := int64(0), time.Now().UnixMilli()

@@ -65,7 +65,7 @@ func confinePolicy(run *Run, name, account string, document []byte) (_ []byte, p
 	return document, confined.Public(), err
 }
 
-// applyPolicy is apply for the policy of the source.
+// applyPolicy copies the source's bucket policy to the target, without its grants to foreign principals.
 func (c *bucketCopy) applyPolicy(ctx context.Context, original []byte) error {
 	name := c.bucket.Name + "?policy"
 	document, public, err := confinePolicy(c.run, name, c.to.Account, original)
@@ -88,8 +88,8 @@ func (c *bucketCopy) applyPolicy(ctx context.Context, original []byte) error {
 
 const accessBlock = "publicAccessBlock"
 
-// checkAccessBlock returns an error if the source's document, which may be nil, blocks less than the target's bucket
-// does. The operator may have set that block, as by --block-public-access.
+// checkAccessBlock returns an error if the source's Block Public Access document, which may be nil, is weaker than the
+// target bucket's. The operator may have configured the target, for example with --block-public-access.
 func (c *bucketCopy) checkAccessBlock(ctx context.Context, document []byte) error {
 	current, err := callTarget(ctx, func() ([]byte, error) {
 		return c.s3.Read(ctx, s3client.Request{Path: c.bucket.Name, Query: url.Values{accessBlock: {""}}}, 1<<20)

@@ -34,8 +34,8 @@ const (
 // Options describe a run.
 type Options struct {
 	Kind   string // s3, minio, swift or ec2
-	Source string // for people; without secrets
-	// Identity is equal in all runs with one source; "" is Source.
+	Source string // display name; must not contain secrets
+	// Identity identifies the source across runs. It defaults to Source.
 	Identity string
 	Account  string // account of the target
 	DryRun   bool
@@ -64,7 +64,7 @@ type sample struct {
 
 // NewRun begins a run. The caller must call End.
 func NewRun(o Options) *Run {
-	// A source may choose its Identity, and must not pass for a source of another kind or account.
+	// The source may control Identity. Hash the kind and account too, so that it cannot impersonate another source.
 	source := xxhash.Sum64String(o.Kind + " " + o.Account + " " + cmp.Or(o.Identity, o.Source))
 	r := &Run{DryRun: o.DryRun, source: source | 1}
 	r.report = migration.Report{
@@ -98,7 +98,8 @@ func (r *Run) Advance(items, bytes int64) {
 	r.update(func(p *migration.Report) { p.Progress.Items += items; p.Progress.Bytes += bytes })
 }
 
-// Count counts things that are in the target, by this run or an earlier one. name is a plural, such as "key pairs".
+// Count adds to the number of resources present in the target, whether this run or an earlier one copied them. name is
+// a plural, such as "key pairs".
 func (r *Run) Count(name string, n int64) {
 	r.update(func(p *migration.Report) { p.Counts[name] += n })
 }
@@ -109,7 +110,7 @@ func (r *Run) Work(name string, n int64) { r.update(func(p *migration.Report) { 
 // Skip reports a resource that could not be migrated. kind is a singular noun, such as "image".
 func (r *Run) Skip(kind, name, reason string) { r.add(true, kind, name, reason) }
 
-// Note reports a thing that came along with a difference.
+// Note reports a resource whose copy differs from the original.
 func (r *Run) Note(kind, name, reason string) { r.add(false, kind, name, reason) }
 
 func (r *Run) add(skipped bool, kind, name, reason string) {
@@ -120,7 +121,7 @@ func (r *Run) add(skipped bool, kind, name, reason string) {
 		} else {
 			p.Changed++
 		}
-		// Notes cannot push out what was skipped.
+		// Skips and notes have separate limits, so that notes cannot crowd out skips.
 		if skipped && p.Skipped <= maxFindings || !skipped && p.Changed <= maxFindings {
 			p.Findings = append(p.Findings, f)
 			return
@@ -134,7 +135,7 @@ func (r *Run) add(skipped bool, kind, name, reason string) {
 	})
 }
 
-// printable limits a text of a source, and quotes the text if a terminal would interpret a part of it.
+// printable truncates text from the source, and quotes it if it contains characters that a terminal would interpret.
 func printable(s string) string {
 	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(c rune) bool { return !strconv.IsGraphic(c) }) {
 		s = strconv.Quote(s[:min(len(s), maxText)])

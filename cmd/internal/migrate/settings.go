@@ -13,10 +13,12 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/s3client"
 )
 
-// earlySettings decide how versions are stored.
+// earlySettings returns the bucket settings that are applied before objects are copied, because they affect how
+// versions are stored.
 func earlySettings() []string { return []string{"versioning", "object-lock", "encryption"} }
 
-// lateSettings follow the versions: lifecycle rules must not see half of a key, nor the public half of a bucket.
+// lateSettings returns the bucket settings that are applied after objects are copied. Lifecycle rules must not act on a
+// partially copied key, and a partially copied bucket must not become public.
 func lateSettings() []string {
 	return []string{"ownershipControls", accessBlock, "cors", "tagging", "website", "lifecycle", "policy"}
 }
@@ -66,8 +68,8 @@ func (c *bucketCopy) applySettings(ctx context.Context, names []string) error {
 	return nil
 }
 
-// apply calls put if a setting has changed in the source since it was last applied. So what the operator has set in the
-// target between two runs stays. A nil document is a setting that the source does not have.
+// apply calls put if a setting has changed in the source since it was last applied. This preserves changes that the
+// operator made in the target between runs. A nil document is a setting that the source does not have.
 func (c *bucketCopy) apply(ctx context.Context, name string, document []byte, put func() error) error {
 	var hash uint64
 	if document != nil {

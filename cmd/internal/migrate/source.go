@@ -1,9 +1,9 @@
 // Package migrate copies buckets, versions and identities from a [Source] into a server, and keeps the progress and the
 // report of any migration in a [Run].
 //
-// A migration has no state of its own: each run compares the source with the target, so a run after a kill and a run
-// for the latest changes are the same. A run replaces and deletes only what came from the same source. The package
-// needs the server's socket, and does not know the protocol or the format of any source.
+// A migration has no state of its own: each run compares the source with the target, so resuming after a crash works
+// like any incremental run. A run replaces and deletes only what came from the same source. The package needs the
+// server's socket, and does not know the protocol or the format of any source.
 package migrate
 
 import (
@@ -18,8 +18,8 @@ import (
 type Source interface {
 	// Buckets returns all buckets. An error ends the migration.
 	Buckets(ctx context.Context) ([]Bucket, error)
-	// Settings returns the settings of a bucket, and gives run the findings about the bucket. An error skips the
-	// bucket. The copy of one bucket ends before Settings is called for the next.
+	// Settings returns the settings of a bucket, and reports any problems to run. An error skips the bucket. The copy
+	// of one bucket ends before Settings is called for the next.
 	Settings(ctx context.Context, run *Run, b Bucket) (Settings, error)
 	// List calls emit once for each key, in any order, and returns the first error of emit. emit is safe for concurrent
 	// use, and blocks while about 500 keys or 32 MiB of them wait. After an error of List, no key of the bucket counts
@@ -41,7 +41,7 @@ type Prober interface {
 
 // IdentitySource is a Source with users.
 type IdentitySource interface {
-	// Identities returns the identities, and gives run the findings about them.
+	// Identities returns the identities, and reports any problems to run.
 	Identities(ctx context.Context, run *Run) (*Identities, error)
 }
 
@@ -78,10 +78,10 @@ type Key struct {
 
 // Version is a version of an object, or a delete marker.
 type Version struct {
-	ID       string // "" or "null" for the null version; any other needs the setting versioning
+	ID       string // "" or "null" for the null version; other IDs require versioning
 	Modified time.Time
 	Marker   bool
-	Size     int64 // for the progress; Object.Size counts
+	Size     int64 // for progress reporting; Object.Size is authoritative
 	// Open reads the version, with Object.Body only if body is true. Open may be called several times, even after List
 	// has returned, but never for a delete marker.
 	Open func(ctx context.Context, body bool) (*Object, error)
@@ -90,7 +90,7 @@ type Version struct {
 // Object is the content of a version. The version is copied again if Size, ETag or Version.Modified have changed.
 type Object struct {
 	Size int64
-	ETag string // without quotes; "" takes the MD5
+	ETag string // without quotes; defaults to the MD5 of the data
 	// Header holds the headers of S3's response to GetObject, with canonical names: Content-Type and the like,
 	// X-Amz-Meta-*, X-Amz-Checksum-*, X-Amz-Object-Lock-*, X-Amz-Storage-Class and X-Amz-Server-Side-Encryption. Others
 	// are ignored.

@@ -27,7 +27,7 @@ const (
 	sourceAttempts = 5
 )
 
-// errTarget is wrapped by an error that ends the run. Any other error of the target is a refusal of one thing.
+// errTarget marks target failures that abort the run. Any other target error rejects only one item.
 var errTarget = errors.New("the target has failed")
 
 // Target is the server that a migration writes to.
@@ -38,8 +38,8 @@ type Target struct {
 	Operator bool             // Account is the operator's
 }
 
-// NewTarget returns the server of a data directory, with the account of a profile's keys, or else of the server's root.
-// AWS's variables have no effect, because they describe the source.
+// NewTarget returns a Target for the local server. It uses the credentials of the AWS profile if one is given, and
+// otherwise the server's root credentials. AWS_* environment variables are ignored, because they describe the source.
 func NewTarget(ctx context.Context, admin *adminapi.Client, local remote.Local, profile string) (*Target, error) {
 	cfg, err := s3client.LoadConfig(ctx, local.Endpoint, profile, local.Region, local.AccessKey, local.SecretKey)
 	if err != nil {
@@ -76,7 +76,7 @@ func NewTarget(ctx context.Context, admin *adminapi.Client, local remote.Local, 
 	return &Target{admin, account, cfg, account == operator}, err
 }
 
-// Publish gives the server a report, unless the report is of a dry run.
+// Publish sends a report to the server. It does nothing for a dry run.
 func (t *Target) Publish(ctx context.Context, r migration.Report) (err error) {
 	if !r.DryRun {
 		_, err = callTarget(ctx, func() (any, error) { return nil, t.Admin.PutMigration(ctx, r) })
@@ -113,7 +113,7 @@ func callTarget[T any](ctx context.Context, call func() (T, error)) (T, error) {
 	}
 }
 
-// Transient reports whether an error of a source may pass.
+// Transient reports whether a source error is worth retrying.
 func Transient(err error) bool {
 	return errors.Is(err, ErrTransient) || errors.Is(err, s3client.ErrNetwork) || mayPass(s3client.Status(err))
 }

@@ -20,7 +20,7 @@ const (
 	maxFailures = 100 // see engine.failures
 )
 
-// change is what the target must do for a version. An empty Action is nothing.
+// change is the operation to apply to one version in the target. An empty Action means that the version is up to date.
 type change struct {
 	object.ImportInput
 	body          []byte
@@ -28,14 +28,14 @@ type change struct {
 	metadataBytes int
 }
 
-// weight keeps a batch within the limits of the target.
+// weight estimates the change's share of batchWeight, which keeps a batch within the target's size and count limits.
 func (ch *change) weight() int {
-	const escaped = len(`\u003c`) // what JSON may make of a byte
+	const escaped = len(`\u003c`) // worst-case JSON encoding of one byte
 	return batchWeight/adminapi.MaxImportVersions + len(ch.body) + 32*len(ch.Parts) + escaped*ch.metadataBytes
 }
 
-// copy makes a version of the target equal to that of the source. It stores a large version itself, and passes other
-// changes on.
+// copy syncs one version to the target. It uploads large objects directly, and sends other changes to small to be
+// batched.
 func (c *bucketCopy) copy(ctx context.Context, t *task, small chan<- *change) error {
 	var read atomic.Int64
 	defer func() { c.run.Advance(1, t.version.Size-read.Load()) }()
@@ -51,7 +51,7 @@ func (c *bucketCopy) copy(ctx context.Context, t *task, small chan<- *change) er
 	if !Transient(err) {
 		c.failures.Store(0)
 	} else if c.failures.Add(1) >= maxFailures {
-		// Many damaged objects must not stop the rest.
+		// Abort only if the source itself is down. A series of corrupt objects must not stop the run.
 		if _, down := c.from.Buckets(ctx); down != nil {
 			return fmt.Errorf("%w: %v", errSourceDown, down)
 		}
@@ -66,7 +66,8 @@ func (c *bucketCopy) copy(ctx context.Context, t *task, small chan<- *change) er
 // errUpload marks an error of the target during an attempt. The next attempt must read the source again.
 var errUpload = errors.New("storing the version")
 
-// attempt returns the change that is left for a batch, or nil. It adds the bytes of the body to read.
+// attempt tries once to sync a version. It returns the change if it still has to be sent in a batch, and otherwise nil.
+// It adds the number of data bytes read to read.
 func (c *bucketCopy) attempt(ctx context.Context, t *task, read *atomic.Int64) (*change, error) {
 	switch {
 	case t.have.Source == c.run.source:
@@ -95,7 +96,7 @@ func (c *bucketCopy) attempt(ctx context.Context, t *task, read *atomic.Int64) (
 	}
 	body := &sizedBody{from: c.run.Reader(ctx, stream), left: ch.Size, read: read}
 	if ch.Size <= smallBody {
-		ch.body = make([]byte, ch.Size+1) // the source may report damage only at the end
+		ch.body = make([]byte, ch.Size+1) // read to EOF, where the source may report corruption
 		n, _ := io.ReadFull(body, ch.body)
 		ch.body = ch.body[:n]
 		return ch, body.end()
@@ -154,7 +155,7 @@ func (b *sizedBody) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// end ends the reading, and returns the error of the source.
+// end prevents further reads and returns the source's read error, if any.
 func (b *sizedBody) end() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

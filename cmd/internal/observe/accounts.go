@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
 )
 
-// Accounts is a collector for the limits that keep accounts apart. No metric names an account.
+// Accounts is a Prometheus collector for per-account throttling and limits. No metric is labeled by account.
 type Accounts struct {
 	Calls       *throttle.Counts
 	RecordBytes func() (all, largest int64)

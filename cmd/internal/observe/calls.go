@@ -10,7 +10,8 @@ import (
 )
 
 // BilledCalls is an awshttp.Observer that meters the successful calls of the services other than S3. It counts the
-// bytes of every service, so that a new way to move data is never free by omission. The caller pays.
+// bytes of every service, so that a new way to move data is never free by omission. Usage is billed to the calling
+// account.
 type BilledCalls struct {
 	Products meter.Products
 	Tally    *meter.Tally
@@ -21,7 +22,8 @@ func (b BilledCalls) Observe(e *awshttp.Event) {
 	if e.Code != "" {
 		return
 	}
-	// Calls between services have no signature, and transfer nothing. Reading the bill must not change it.
+	// Internal calls between services are unsigned and incur no data transfer. Cost Explorer and admin calls are exempt
+	// too, so that reading the bill does not change it.
 	if e.Scheme != "" && e.Service != "ce" && e.Service != "admin" {
 		api := meter.Resource{Account: e.Account, Service: meter.TransferService, ID: e.Service}
 		b.Tally.Add(api, meter.TransferIn, e.BytesIn)

@@ -20,10 +20,10 @@ const (
 	maxDenialBytes = 8 << 20
 )
 
-// Denials remembers why the latest requests were denied. When it is full, the account that has the most loses its
-// oldest denial. The zero value is ready for use.
+// Denials remembers why the latest requests were denied. When it is full, it evicts the oldest denial of the account
+// that uses the most space. The zero value is ready for use.
 type Denials struct {
-	nodes DenialNodes // nil until Share is called
+	nodes DenialNodes // nil until Connect is called
 
 	mu        sync.Mutex
 	byAccount map[string]*denialQueue // keyed by the account of the caller; "" if that is not known
@@ -41,7 +41,7 @@ type denial struct {
 	requestID string
 	serial    uint64
 	whole     []byte
-	own       []byte // what the caller's account may see; nil if that is the whole
+	own       []byte // redacted for the caller's account; nil if identical to whole
 }
 
 func (d *denial) size() int { return max(len(d.whole)+len(d.own), maxDenialBytes/maxDenials) }
@@ -60,7 +60,7 @@ func (d *Denials) Observe(e *awshttp.Event) {
 		own = x.withoutOtherAccounts(why, e.Account)
 		x.add(why, why.Statements)
 		x.Message, x.Context = why.Error(), why.Context
-	// the client, which has no account, does not learn why the provider could not be reached
+	// The client is unauthenticated, so only the operator sees why the identity provider could not be reached.
 	case e.Code == "InvalidIdentityToken" && e.Err != nil:
 		own = new(x)
 		x.Message += ": " + e.Err.Error()
@@ -111,10 +111,10 @@ func (d *Denials) dropOldestOfLargest() {
 	}
 }
 
-// lastDenial, as the id of a request, means the latest that this node has denied.
+// lastDenial is a special request ID that selects this node's most recent denial.
 const lastDenial = "last"
 
-// denialQuery is a message between nodes.
+// denialQuery looks up a denial on this node or on a peer.
 type denialQuery struct {
 	Account   string `json:"account"`
 	RequestID string `json:"requestId"`
@@ -147,7 +147,7 @@ type DenialNodes interface {
 	AskDenials(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
 }
 
-// Connect lets Why find the denials of other nodes, and those nodes the denials of this node. Call it before Why.
+// Connect enables denial lookups between this node and its peers. Call it before Why.
 func (d *Denials) Connect(nodes DenialNodes) {
 	d.nodes = nodes
 	nodes.ServeDenials(func(_ context.Context, request []byte) ([]byte, error) {

@@ -25,12 +25,12 @@ func LogEvents(ctx context.Context, store kv.Store, rows *records.Store, log *sl
 type events struct {
 	rows   *records.Store
 	log    *slog.Logger
-	since  int64             // changes before this time are no news
+	since  int64             // changes before this time are not logged
 	states map[string]string // keyed by row: the last states of at most maxRemembered snapshots
 	forgot bool              // states lacks some snapshots
 
-	// The last states of the instances that were written lately, by row. Of any other instance, only a change from the
-	// time horizon on is news.
+	// A two-generation cache of the last states of recently written instances, by row key. For an instance in neither
+	// map, only changes at or after horizon are logged.
 	young, old map[string]instanceState
 	horizon    int64
 }
@@ -102,13 +102,13 @@ func (e *events) apply(_ context.Context, commit kv.Event) error {
 	return nil
 }
 
-// put logs the state in a row if it is new. A row that cannot be decoded is reported by those who need it. mayBeOld
-// indicates that the row need not have changed since the log began.
+// put logs the state of an instance or snapshot row if it has changed. It ignores undecodable rows, which other readers
+// report. mayBeOld means that the row may predate the start of logging.
 func (e *events) put(row, value []byte, mayBeOld bool) {
 	isNews := func(state string, changed int64) bool {
 		before, known := e.states[string(row)]
 		if !known && len(e.states) >= maxRemembered {
-			for other := range e.states { // any
+			for other := range e.states { // evict an arbitrary entry
 				delete(e.states, other)
 				break
 			}

@@ -24,7 +24,7 @@ type explanation struct {
 	// statements that match the action but do not apply to the request
 	Unmatched []statement         `json:"unmatchedStatements,omitempty"`
 	Context   map[string][]string `json:"context,omitempty"`
-	// another account has a part in the decision, and that part is omitted
+	// set if another account contributed to the decision; its details are omitted
 	OtherAccount bool `json:"otherAccount,omitempty"`
 }
 
@@ -35,7 +35,7 @@ type statement struct {
 	Line       int                 `json:"line"`
 	Effect     string              `json:"effect"`
 	Elements   map[string][]string `json:"elements"`
-	Text       map[string]any      `json:"statement"` // in the grammar of policies
+	Text       map[string]any      `json:"statement"` // in IAM policy syntax
 	Failed     string              `json:"failedOn,omitempty"`
 }
 
@@ -71,7 +71,7 @@ func (x explanation) withoutOtherAccounts(d *iam.Denial, account string) *explan
 		return m.Type == policy.ResourceBased && d.PolicyAccount != account
 	}))
 	if d.Foreign {
-		x.Decision = "" // whether that policy denies the request or only does not allow it
+		x.Decision = "" // hide whether the other account's policy denied explicitly or implicitly
 	}
 	return &x
 }

@@ -11,7 +11,7 @@ import (
 // Health is a collector for the verdict that "aureole cluster status" shows. It asks for a new verdict at each scrape.
 type Health func(context.Context) health.Verdict
 
-// Describe implements prometheus.Collector. It describes nothing, so that registering it asks no node.
+// Describe implements prometheus.Collector. It describes nothing, so that registering it does not query other nodes.
 func (Health) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.

@@ -11,7 +11,7 @@ import (
 // Redundancy is a collector for the redundancy that "aureole status" shows. It asks for the metrics at each scrape.
 type Redundancy func(context.Context) cluster.Redundancy
 
-// Describe implements prometheus.Collector. It describes nothing, so that registering it asks no node.
+// Describe implements prometheus.Collector. It describes nothing, so that registering it does not query other nodes.
 func (Redundancy) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.

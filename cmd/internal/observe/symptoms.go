@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	// remembered is how long a request that has failed or hung stays a symptom. Other requests that succeed prove
-	// nothing: the fault may concern only some objects or sizes.
+	// remembered is how long a failed or stalled request is reported as a symptom. Later successes do not clear it,
+	// because the fault may affect only some objects or sizes.
 	remembered = 45 * time.Second
 	// maxOperations is how many operations a symptom names.
 	maxOperations = 5
 )
 
-// Symptoms gathers what goes wrong in this process, whatever the cause. It is an observer of requests, and is safe for
-// concurrent use.
+// Symptoms tracks failed requests, stalled requests and failing background work for the health check. It is an
+// awshttp.Observer, and is safe for concurrent use.
 type Symptoms struct {
 	Gate atomic.Pointer[controller.Gate] // nil until the node runs background work of tenants
 

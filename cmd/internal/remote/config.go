@@ -1,9 +1,8 @@
 // Package remote calls a server at its endpoint with signed requests, as AWS's tools do, so that commands work from any
 // machine.
 //
-// It guarantees that no request goes to Amazon for lack of an endpoint, and that the keys of a data directory never
-// replace keys that the user has chosen. It needs AWS's variables or a profile, or else a data directory, of which it
-// knows only what [Local] says.
+// It never falls back to Amazon's endpoints, and never replaces credentials that the user has chosen. The endpoint and
+// credentials come from AWS environment variables or a profile, or else from a local data directory; see [Local].
 package remote
 
 import (
@@ -29,10 +28,10 @@ var ErrNoEndpoint = errors.New("no endpoint is known")
 // ErrLocalKeys means that a data directory has the root's keys, but that they cannot be decrypted.
 var ErrLocalKeys = errors.New("the keys of the data directory")
 
-// Local is the server of a data directory, with the keys of its root.
+// Local holds the endpoint and root credentials of the server that owns a local data directory.
 type Local struct{ Endpoint, Region, CABundle, AccessKey, SecretKey string }
 
-// Options are the user's choices beside AWS's variables and files.
+// Options supplement the AWS environment variables and configuration files.
 type Options struct {
 	Profile, Endpoint string
 	Local             func() (Local, error) // called only if an endpoint or keys are missing
@@ -87,7 +86,7 @@ func New(ctx context.Context, o Options) (*Client, error) {
 	}}, nil
 }
 
-// withLocal loads the settings again, with what they lack from a data directory.
+// withLocal reloads the AWS configuration, filling in the missing endpoint or credentials from local.
 func withLocal(
 	ctx context.Context, load []func(*config.LoadOptions) error, local Local, o Options, noEndpoint, noKeys bool,
 ) (aws.Config, error) {
@@ -95,7 +94,7 @@ func withLocal(
 	if err != nil {
 		return aws.Config{}, err
 	}
-	// A default profile without an endpoint has keys for Amazon.
+	// If the default profile has no endpoint, its credentials are meant for Amazon, so use the local ones.
 	if noKeys || cmp.Or(o.Profile, env.SharedConfigProfile, env.Credentials.AccessKeyID) == "" {
 		keys := credentials.NewStaticCredentialsProvider(local.AccessKey, local.SecretKey, "")
 		load = append(load, config.WithCredentialsProvider(keys), config.WithRegion(local.Region))

@@ -20,7 +20,7 @@ const (
 	maxResponse = 64 << 10
 )
 
-// Exception is a refusal by the server.
+// Exception is an error response from the server.
 type Exception struct {
 	Type    string `json:"__type"`
 	Message string `json:"message"`
@@ -29,7 +29,7 @@ type Exception struct {
 
 func (e *Exception) Error() string { return e.Message + " (" + e.Type + ")" }
 
-// Starting reports whether an error may pass when an instance has started.
+// Starting reports whether err may clear once the instance has finished starting.
 func Starting(err error) bool {
 	e, ok := errors.AsType[*Exception](err)
 	return ok && (e.State == "pending" || e.Type == "EC2InstanceUnavailableException")

@@ -8,7 +8,7 @@ import (
 	"net/http"
 )
 
-// SignInLink returns a link that signs the holder of the keys in to the console once.
+// SignInLink returns a single-use link that signs the caller in to the console.
 func (c *Client) SignInLink(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

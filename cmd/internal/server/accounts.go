@@ -24,7 +24,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// limitAccounts puts the limits on the calls and on the control records of each account into force.
+// limitAccounts enables the per-account limits on API calls and on the size of control plane records.
 func (s *Server) limitAccounts(ctx context.Context) error {
 	if s.hasShare() {
 		return nil
@@ -72,8 +72,8 @@ func (s *Server) interfacesOf(ctx context.Context, account string) (ids []string
 	return ids, err
 }
 
-// followClosures keeps the closed accounts in memory. A node with a share decides no request and runs no work of
-// accounts.
+// followClosures keeps the set of closed accounts in memory. A node with only part of the metadata (see hasShare) skips
+// this, because it neither authorizes requests nor runs tenants' background work.
 func (s *Server) followClosures(ctx context.Context) (err error) {
 	if s.hasShare() {
 		return nil
@@ -85,7 +85,8 @@ func (s *Server) followClosures(ctx context.Context) (err error) {
 	return nil
 }
 
-// openGate opens the entry point of the tenants' background work.
+// openGate sets up admission control for tenants' background work: rate limits, pauses, and quarantine of items that
+// crash the server.
 func (s *Server) openGate(context.Context) error {
 	if s.hasShare() {
 		return nil
@@ -131,8 +132,8 @@ func (s *Server) openClosures(env awsapi.Environment) {
 	}
 }
 
-// retainedRow reports whether an account keeps a row while locked data or shared keys outlast its deletion. It keeps
-// what it takes to read that data. The hooks of S3 and EC2 have deleted their unlocked resources by then.
+// retainedRow reports whether a deleted account's row must be kept so that its locked data or shared keys remain
+// readable. By then, the S3 and EC2 hooks have deleted the unlocked resources.
 func retainedRow(account, row string) bool {
 	return slices.ContainsFunc([]string{
 		"s3.", "region.", records.Prefix, tags.RowPrefix + account + "snap-", kms.RowPrefix, iam.RowPrefix,

@@ -54,7 +54,7 @@ func (s *Server) openAdmin(ctx context.Context) error {
 	}
 	socket, err := s.listenAdminSocket(ctx)
 	if err != nil {
-		// Some file systems do not support sockets. Then only the commands do not work.
+		// Some file systems do not support sockets. The server still works, but local admin commands do not.
 		log.Error("cannot create the admin socket: aureole admin, ring and image will not find this server", "err", err)
 		return nil
 	}
@@ -69,7 +69,7 @@ func (s *Server) listenAdminSocket(ctx context.Context) (net.Listener, error) {
 	return s.dir.ListenAdmin(ctx)
 }
 
-// adminServices returns what the admin API calls. All of it must be open.
+// adminServices returns the components that the admin API calls. They must all be open.
 func (s *Server) adminServices() adminapi.Services {
 	return adminapi.Services{
 		Identity: adminapi.Identity{
@@ -102,7 +102,7 @@ func (s *Server) process() health.Process {
 	}
 }
 
-// warnings collects what does not work although requests can be served.
+// warnings returns problems that do not prevent serving requests.
 func (s *Server) warnings() []string {
 	ofHost, err := cluster.Within(context.Background(), &s.monitor.overdue, cluster.ReadTimeout/2,
 		func(context.Context) ([]string, error) { return s.host.supervisor.Warnings(), nil })

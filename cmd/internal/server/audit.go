@@ -32,8 +32,8 @@ func (s *Server) openAudit(ctx context.Context) (err error) {
 	return s.monitor.registry.Register(observe.Audit(s.monitor.audit))
 }
 
-// saveAudit has a node hand over its audit before it is removed. For a lost node it records instead from when on calls
-// may be missing.
+// saveAudit makes a node hand over its audit log before it is removed. For a lost node, it instead records the time
+// after which calls may be missing from the log.
 func (s *Server) saveAudit(ctx context.Context, node string, lost bool) error {
 	if !lost {
 		return s.monitor.audit.HandOver(ctx, node)
@@ -84,7 +84,7 @@ func (s *Server) actingAs(ctx context.Context, service string) context.Context {
 	recorder := sync.OnceValue(s.recorder)
 	return iam.WithService(ctx, service+".amazonaws.com", func(ctx context.Context, call *iam.ServiceCall) {
 		select {
-		case <-s.monitor.auditOpened: // imports begin earlier
+		case <-s.monitor.auditOpened: // imports can start before the audit log is open
 		case <-ctx.Done():
 		}
 		select {

@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/clock"
 )
 
-// join runs before the metadata store and the keys are opened, because a new node gets its secrets from the cluster.
+// join sets up this node's cluster membership. It runs before the metadata store and the keys are opened, because a new
+// node gets its secrets from the cluster.
 func (s *Server) join(ctx context.Context) (err error) {
 	s.host.keys.Dir = s.dir
 	if m := s.dir.Membership(); s.cfg.IndexStore+s.cfg.IndexPassword != "" &&
@@ -39,7 +40,8 @@ func (s *Server) join(ctx context.Context) (err error) {
 	return s.node.CreateMasterKey()
 }
 
-// hasShare reports whether this node follows only its share of the records. Such a node serves no calls of accounts.
+// hasShare reports whether this node receives only its share of the metadata, rather than all records. Such a node does
+// not handle tenants' API calls.
 func (s *Server) hasShare() bool { return s.store.Share() != nil }
 
 func (s *Server) resumeNode(ctx context.Context) error {
@@ -48,7 +50,7 @@ func (s *Server) resumeNode(ctx context.Context) error {
 	return s.node.Resume(ctx, s.storage.files)
 }
 
-// guardClock must run before any component that expires data is opened.
+// guardClock starts clock skew detection. It must run before any component that expires data is opened.
 func (s *Server) guardClock(ctx context.Context) error {
 	if s.node.ComputeOnly() {
 		return nil
@@ -71,7 +73,7 @@ func (s *Server) openCluster(ctx context.Context) error {
 	return s.cluster.RemoveFormerHosts(ctx)
 }
 
-// activateNode is the last step of startup: the node begins to work for the other nodes.
+// activateNode is the last step of startup: the node starts serving the other nodes.
 func (s *Server) activateNode(ctx context.Context) error {
 	s.host.calls.Serve()
 	if err := s.serveHosts(ctx); err != nil {

@@ -15,8 +15,8 @@ import (
 // defaultConsolePort follows the ports of the endpoint, the metrics and the cluster.
 const defaultConsolePort = "9003"
 
-// listenConsole opens the listener of the web console. Unless the operator has named its address, a port in use does
-// not stop the start, so that several servers on one machine need no setting.
+// listenConsole opens the listener of the web console. With the address "auto", it falls back to a free port if the
+// default is in use, so that several servers on one machine need no setting.
 func (s *Server) listenConsole(ctx context.Context) (err error) {
 	network := s.cfg.Machine.Network
 	switch s.cfg.ConsoleListen {
@@ -41,12 +41,13 @@ func (s *Server) listenConsole(ctx context.Context) (err error) {
 	return nil
 }
 
-// openConsole serves the console's files. They need no other part, so a browser can say that the server is starting.
+// openConsole serves the console's files. They depend on no other component, so a browser can say that the server is
+// starting.
 func (s *Server) openConsole(context.Context) error {
 	if s.listeners.console == nil {
 		return nil
 	}
-	if s.node.RequireStore("serve the console") != nil { // other nodes respond at the endpoint of this node
+	if s.node.RequireStore("serve the console") != nil { // this node forwards its API requests to other nodes
 		return s.listeners.console.Close()
 	}
 	origin := func(url string, l net.Listener) console.Origin {
@@ -77,7 +78,7 @@ func (s *Server) openConsole(context.Context) error {
 			}
 		})
 		<-ctx.Done()
-		_ = server.Shutdown(ctx)        // at once: a browser asks for a file again
+		_ = server.Shutdown(ctx)        // no need to drain: browsers fetch the files again
 		_ = s.listeners.console.Close() // in case Serve had only just begun
 		serving.Wait()
 	})

@@ -29,7 +29,7 @@ func (s *Server) addSimulatedImage(ctx context.Context) error {
 			return kernel, nil
 		})
 	}
-	if err != nil { // the disk may be full, and the server is needed to empty it
+	if err != nil { // not fatal: the disk may be full, and freeing space needs a running server
 		s.log.Warn("there is no image for simulated instances", "err", err)
 	}
 	return nil

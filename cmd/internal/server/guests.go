@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/imds"
 )
 
-// guestEndpoint is the endpoint as the guests of this host see it. The zero value means that they have none.
+// guestEndpoint is the AWS API endpoint for this host's guests. The zero value means that it is disabled.
 type guestEndpoint struct {
 	listener *netfw.Endpoint
 	url      string
@@ -52,7 +52,7 @@ func (s *Server) guestEndpointPort() uint16 {
 }
 
 // guestURL returns the URL by which the guests of hosts with this node's settings reach the API. A simulated instance
-// has no guest, so a client speaks for it.
+// has no guest, so the public URL is returned for the client that acts in its place.
 func (s *Server) guestURL() string {
 	host := s.cfg.GuestEndpoint
 	if host == "on" {
@@ -87,7 +87,7 @@ func (s *Server) identifyGuest(
 	return nic.Account, claimed.InstanceID, nil
 }
 
-// certificateNames returns the further names for a self-signed certificate.
+// certificateNames returns the additional host names for a self-signed certificate.
 func (s *Server) certificateNames() []string {
 	if host := s.guestEndpointHost(); host != "" {
 		return append(slices.Clone(s.cfg.TLSNames), host, "*"+network.EndpointDomain)
@@ -150,7 +150,7 @@ func (s *Server) serveGuests() (stop func()) {
 	return func() { _ = s.host.endpoint.listener.Close(); serving.Wait() }
 }
 
-// withEndpoint adds to the metadata of instances how they reach the endpoint.
+// withEndpoint wraps an IMDS source to add the API endpoint's URL and CA bundle.
 func (s *Server) withEndpoint(source imds.Source) imds.Source {
 	return func(ctx context.Context, network, iface string) (*imds.Instance, error) {
 		i, err := source(ctx, network, iface)
@@ -174,7 +174,8 @@ func (s *Server) publicNames() dns.PublicNames {
 	return names
 }
 
-// resolveBalancer implements dns.PublicNames.Balancers. In a large region, a host's share lacks most load balancers.
+// resolveBalancer implements dns.PublicNames.Balancers. In a large region, a host has the records of few load
+// balancers, and asks another node about the rest.
 func (s *Server) resolveBalancer(
 	ctx context.Context, name string, from dns.Client, mayAsk func() bool,
 ) ([]netip.Addr, error) {

@@ -2,7 +2,7 @@ package server
 
 import "github.com/aureole-cloud/aureole/cmd/internal/history"
 
-// recordHistory adds the operator's charts to what this node records.
+// recordHistory registers the collectors for the operator's load, request and capacity charts.
 func (s *Server) recordHistory() {
 	node := &history.NodeSampler{Node: s.dir.ID(), Recorder: s.cloudWatch.recorder}
 	if !s.node.ComputeOnly() {

@@ -21,7 +21,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// leastMaxLease is the lease that a host may take even if this node's own setting is shorter.
+// leastMaxLease is a lower bound on the longest lease that a host may take, regardless of this node's HostLease
+// setting.
 const leastMaxLease = time.Minute
 
 func (s *Server) newHostGuard(store *membership.Store, router *share.Router) remote.Guard {
@@ -62,7 +63,8 @@ func (s *Server) serveHosts(ctx context.Context) error {
 	if s.store.Alone() {
 		return nil
 	}
-	// Hosts of earlier builds had blob leases. A row that is not renewed would keep orphans from being collected.
+	// In earlier builds, compute-only hosts held blob leases. Revoke them, because a stale lease would block garbage
+	// collection of orphaned blobs.
 	roster := s.node.Peer().Roster()
 	return s.s3.objects.Leases.RevokeIf(ctx, func(node string) bool {
 		m := roster.Find(node)
@@ -70,7 +72,8 @@ func (s *Server) serveHosts(ctx context.Context) error {
 	})
 }
 
-// issueCertificate certifies only names that lead to the calling host, or to the host of the client itself.
+// issueCertificate issues a TLS certificate to a compute-only node. It includes only the node's own address, and names
+// that always resolve to the client's local host.
 func (s *Server) issueCertificate(from netip.Addr, r *cluster.CertificateRequest) (c cluster.Certificate, err error) {
 	allowed := []string{"localhost", "*.localhost", netfw.EndpointAddr().String(), "*" + network.EndpointDomain}
 	if name := s.cfg.GuestEndpoint; name != "on" && name != "off" {
@@ -107,19 +110,20 @@ func (s *Server) useHostAPI(c *agent.Config) {
 	c.Images, c.Objects = hostapi.Images{Service: s.ec2.compute.Images, Client: client}, client
 }
 
-// believesAddress implements cluster.Clients.Believes. A host may name the public addresses of its guests' VPCs. It
-// may name other clients only if it is a trusted proxy.
+// believesAddress implements cluster.Clients.Believes. It reports whether to trust the client address that a host
+// forwards. A host is trusted for the public addresses of its guests' VPCs, and for other clients only if it is a
+// trusted proxy.
 func (s *Server) believesAddress(ctx context.Context, node peer.Caller, guest *iam.VPCClient) bool {
 	if guest == nil {
 		return slices.ContainsFunc(prefixes(s.cfg.TrustedProxies), func(p netip.Prefix) bool {
 			return p.Contains(node.Address)
 		})
 	}
-	if guest.Endpoint == "" && !s.runsGuest(ctx, node.ID, guest) { // with an endpoint, that was checked
+	if guest.Endpoint == "" && !s.runsGuest(ctx, node.ID, guest) { // already checked for VPC endpoints
 		return false
 	}
 	if !guest.HasPublic {
-		return guest.Endpoint != "" // policies do not see the address then
+		return guest.Endpoint != "" // through a VPC endpoint, policies do not see the address
 	}
 	vpc, err := s.ec2.networks.VPCAt(guest.AddrPort().Addr().Unmap())
 	return err == nil && vpc == guest.VPC

@@ -59,8 +59,8 @@ func (s *Server) openKeys(ctx context.Context) (err error) {
 	return s.rotateExposedKey(ctx)
 }
 
-// rotateExposedKey rotates the master key after a key command was enabled, because free blocks of the disk may still
-// have the key in plaintext.
+// rotateExposedKey rotates the master key after the operator has enabled a key command to protect it, because free
+// blocks of the disk may still contain the key in plaintext.
 func (s *Server) rotateExposedKey(ctx context.Context) error {
 	if !s.dir.RotationDue() || s.identity.sealer.Keyless() {
 		return nil

@@ -90,7 +90,7 @@ func (s *Server) openACME(log *slog.Logger) {
 	})
 	s.background("certificates", func(ctx context.Context) { certs.Run(ctx, &s.controllers) })
 	s.listeners.tls = certs.Config()
-	// No certificate is for an address, so local clients need the name too.
+	// ACME certificates cover no IP addresses, so local clients must use the host name too.
 	s.info.Endpoint = "https://" + s.addressByName(s.listeners.api)
 }
 

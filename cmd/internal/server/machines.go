@@ -10,12 +10,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// followMachines keeps the addresses of this node, of its routers and of all hosts from being given to tenants.
+// followMachines periodically excludes the IP addresses of this node, its routers and all hosts from allocation to
+// tenants.
 func (s *Server) followMachines(ctx context.Context) error {
 	if s.hasShare() {
 		return nil
 	}
-	_ = s.excludeMachines(ctx) // before the first request; the controller reports an error that lasts
+	_ = s.excludeMachines(ctx) // run once before serving; the controller reports persistent errors
 	s.background("addresses of machines", controller.New(controller.Config[controller.Singleton]{
 		Name: "machine-addresses", Logger: s.log, Metrics: &s.controllers,
 		Sources:   []controller.Source[controller.Singleton]{controller.Every(10 * time.Second)},
@@ -36,7 +37,7 @@ func (s *Server) excludeMachines(ctx context.Context) error {
 		return err
 	}
 	taken, err := takenAddresses()
-	if err != nil && s.RunsVMs() { // any other server may be in a sandbox without netlink
+	if err != nil && s.RunsVMs() { // a server without VMs may run in a sandbox without netlink
 		return err
 	}
 	for _, h := range hosts {

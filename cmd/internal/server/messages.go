@@ -30,7 +30,7 @@ func (s *Server) openMessages(context.Context) error {
 	return nil
 }
 
-// publicURL returns the endpoint for links that follow from no request.
+// publicURL returns the endpoint URL for links that are generated outside a request.
 func (s *Server) publicURL() string {
 	return cmp.Or(s.cfg.PublicURL, s.cfg.ConsoleEndpoint, s.info.Endpoint)
 }

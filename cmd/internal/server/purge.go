@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// Footprint describes where the things are that a server with real guests has outside of its data directory.
+// Footprint locates the VMs, disks and network devices that a server creates outside its data directory.
 type Footprint struct {
 	Owner, InstanceDir, LibvirtSocket, HostPrefix string
 }
@@ -36,10 +36,10 @@ func (f Footprint) Purge(ctx context.Context) error {
 	for _, name := range names { // libvirt keeps these files for ever, and has no call that removes them
 		_ = os.Remove(filepath.Join("/var/log/libvirt/qemu", name+".log"))
 	}
-	groups, _ := cgroup.Open(f.Owner) // nil if the host can have none
+	groups, _ := cgroup.Open(f.Owner) // nil if cgroups are unavailable
 	defer groups.Tidy()
 	if err = netfw.Purge(ctx, f.HostPrefix, f.Owner); errors.Is(err, netfw.ErrForeign) {
-		return nil // the server that has the prefix now removes its leftovers
+		return nil // another server owns the prefix now, and will clean up
 	}
 	return err
 }

@@ -37,7 +37,7 @@ func (s *Server) withKnownHost(next fiber.Handler) fiber.Handler {
 
 // ownNames returns the host names that the machine and the settings give this server.
 func (s *Server) ownNames() []string {
-	machine, _ := os.Hostname() // an empty name is known anyway
+	machine, _ := os.Hostname() // on error the name is empty, which is harmless
 	listen, _, _ := net.SplitHostPort(s.cfg.Listen)
 	names := slices.Concat([]string{machine, listen, s.cfg.GuestEndpoint}, s.cfg.AdminHosts, s.cfg.TLSNames,
 		s.cfg.TLSACME)
@@ -62,8 +62,8 @@ func (s *Server) knownHosts() func(host string) bool {
 	}
 }
 
-// mayBeRebound reports whether a browser has sent a request without TLS and without a signature, and whether its page
-// could not have the same response from another origin.
+// mayBeRebound reports whether a request could be part of a DNS rebinding attack: a browser sent it unsigned and
+// without TLS, and a page could not get the same response cross-origin.
 func mayBeRebound(fctx *fasthttp.RequestCtx) bool {
 	h := &fctx.Request.Header
 	// A page can replace User-Agent in some browsers, but cannot remove Accept-Language. It cannot set Sec-Fetch-Mode,
@@ -71,7 +71,7 @@ func mayBeRebound(fctx *fasthttp.RequestCtx) bool {
 	notPlain := len(h.Peek("Sec-Fetch-Mode")) > 0
 	browser := bytes.HasPrefix(h.UserAgent(), []byte("Mozilla/")) || !notPlain && len(h.PeekAll("Accept-Language")) > 0
 	if !browser || fctx.IsOptions() || httpd.OriginOf(fctx).Secure ||
-		notPlain && len(h.Peek("X-Forwarded-For"))+len(h.Peek("X-Forwarded-Proto")) > 0 { // a proxy has ended TLS
+		notPlain && len(h.Peek("X-Forwarded-For"))+len(h.Peek("X-Forwarded-Proto")) > 0 { // a proxy terminated TLS
 		return false
 	}
 	if path := string(fctx.Path()); strings.HasPrefix(path, signin.Prefix+"/password") ||

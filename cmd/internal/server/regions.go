@@ -11,7 +11,7 @@ import (
 // regionConnections limits the connections of the listener for the paired region. One address can have half of them.
 const regionConnections = 2048
 
-// followPair keeps the state of the pair in memory, which IAM needs for its decisions.
+// followPair keeps the region pairing state in memory, because IAM needs it for authorization.
 func (s *Server) followPair(ctx context.Context) (err error) {
 	if s.node.ComputeOnly() {
 		return nil
@@ -39,7 +39,8 @@ func (s *Server) openRegions(ctx context.Context) (err error) {
 	return nil
 }
 
-// serveRegions begins the work for the paired region. All services must have set their handlers.
+// serveRegions starts replicating shared accounts and serving the paired region's calls. All services must have set
+// their handlers.
 func (s *Server) serveRegions(context.Context) error {
 	if s.identity.pair != nil {
 		s.background("shared accounts", func(ctx context.Context) {

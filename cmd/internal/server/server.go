@@ -43,8 +43,8 @@ import (
 // ErrForced means that a second signal ended the shutdown early, and connections with running requests were closed.
 var ErrForced = errors.New("shutdown was forced; in-flight requests were aborted")
 
-// ErrHostGoesDown, as the cause of the end of Run's context, makes the server shut its guests down before it stops. The
-// server does that by itself when systemd shuts the machine down.
+// ErrHostGoesDown, as the cancellation cause of Run's context, makes the server shut its guests down before it stops.
+// The server does that by itself when systemd shuts the machine down.
 var ErrHostGoesDown = errors.New("the host is shutting down")
 
 // Server is a running server. Its parts are grouped by subject. The groups depend on each other, so they are not opened
@@ -92,8 +92,8 @@ type closer struct {
 
 func (s *Server) onClose(what string, f func() error) { s.closers = append(s.closers, closer{what, f}) }
 
-// background calls run in a goroutine, and cancels it and waits for it when the server closes. The controllers that run
-// starts pass the gate with their tenants' work.
+// background calls run in a goroutine, and cancels it and waits for it when the server closes. The context carries the
+// controller.Gate that limits tenants' background work.
 func (s *Server) background(what string, run func(context.Context)) {
 	ctx, cancel := context.WithCancel(controller.WithGate(context.Background(), s.accounts.gate))
 	var running sync.WaitGroup
@@ -274,5 +274,5 @@ func (s *Server) close() error {
 // pid returns the process id, which server.json contains for operators.
 func pid() int { return os.Getpid() }
 
-// Data returns a data directory that works.
+// Data returns the path of a working data directory.
 func (s *Server) Data() string { return s.dir.Path() }

@@ -79,7 +79,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 	return r, nil
 }
 
-// adder returns a function like r.Add that also tells the tracer of the service.
+// adder returns a function like r.Add that also registers the service's name with the tracer.
 func (s *Server) adder(r *awshttp.Router) func(awshttp.Service, error) error {
 	return func(service awshttp.Service, err error) error {
 		if err == nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/signin"
 )
 
-// consoleFor returns the URL of the console for a client that has reached the endpoint by a host, or "".
+// consoleFor returns the console's URL for a request with the given Host header, or "" if there is no console.
 func (s *Server) consoleFor(host string) string {
 	if s.front.console == nil {
 		return ""

@@ -17,15 +17,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// ordinaryStart is how long clients wait in the backlog for a server that starts, before they get 503.
+// ordinaryStart is how long connections wait in the listen backlog during startup before they get a 503.
 const ordinaryStart = 2 * time.Second
 
-// startingPause is how long a request then waits for its 503, and how long its client is asked to wait. The three
-// attempts of an SDK so outlast a start of 20 s.
+// startingPause is both the delay before that 503 and the retry delay that it asks for. Together they stretch an SDK's
+// three attempts over a 20 s startup.
 const startingPause = 5 * time.Second
 
-// refuseClients responds to all requests with 503 from ordinaryStart on, because a node may wait for a majority for any
-// time. After stop has returned, new connections wait in the backlog again.
+// refuseClients responds to all requests with 503 once startup has taken longer than ordinaryStart, because a node may
+// wait for a quorum indefinitely. After stop has returned, new connections wait in the backlog again.
 func (s *Server) refuseClients(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	refuser := &http.Server{
@@ -76,7 +76,8 @@ type borrowedListener struct{ deadlineListener }
 
 func (l borrowedListener) Close() error { return l.SetDeadline(time.Now()) }
 
-// respondStarting uses S3's format for all services: their clients retry because of the status.
+// respondStarting responds with 503 during startup. It uses S3's error format for all services, since clients retry
+// based on the status alone.
 func respondStarting(w http.ResponseWriter, r *http.Request) {
 	if r.RequestURI == awshttp.MinIOLivenessPath && r.Header.Get("Authorization") == "" {
 		return // with 200, or the node would be restarted while it waits
@@ -90,9 +91,9 @@ func respondStarting(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Cache-Control", "no-store")
 	pause := startingPause
-	signed := r.Header.Get("Authorization") != "" // probes of health are not, and must not wait
+	signed := r.Header.Get("Authorization") != "" // health probes are unsigned and must not be delayed
 	if signed && !peer.Sleep(r.Context(), startingPause) {
-		pause = 100 * time.Millisecond // the start is over
+		pause = 100 * time.Millisecond // startup has finished
 	}
 	httpd.AskToWait(pause, w.Header().Set)
 	w.WriteHeader(http.StatusServiceUnavailable)

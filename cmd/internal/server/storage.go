@@ -90,7 +90,8 @@ func (s *Server) openDevices(ctx context.Context) (err error) {
 	return s.storage.devices.ApplyConfig(ctx)
 }
 
-// watchDisks starts two jobs, because copying the metadata store may take long, and a disk may fail meanwhile.
+// watchDisks starts the jobs that check the disks and maintain the metadata store's copies. They are separate because a
+// disk may fail during a long copy.
 func (s *Server) watchDisks() {
 	if s.node.ComputeOnly() {
 		return
@@ -184,7 +185,8 @@ func (s *Server) openRepair(ctx context.Context) (err error) {
 	return nil
 }
 
-// doubt returns why a blob without a record must not be taken for an orphan now.
+// doubt returns an error if it is currently unsafe to delete unreferenced blobs as orphans: the object index has
+// failed, or the clock is untrusted.
 func (s *Server) doubt() error {
 	if failure := s.index.Status().Failure; failure != "" {
 		return errors.New(failure)

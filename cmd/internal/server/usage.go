@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/usage/price"
 )
 
-// openMeters comes before all services, so that none of their commits is missing from the journal.
+// openMeters sets up usage metering. It runs before any service opens, so that the usage journal sees all their
+// commits.
 func (s *Server) openMeters(context.Context) error {
 	s.accounts.ledger = &ledger.Ledger{
 		Store: s.index, Meters: s.declared.Meters, Logger: s.log.With("part", "usage"),

@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// vpcListener gives the connections of guests an iam.VPCClient as their remote address, which TLS and the limits of
-// connections pass on.
+// vpcListener sets the RemoteAddr of each guest connection to an iam.VPCClient, which survives wrapping by TLS and the
+// connection limiter.
 type vpcListener struct{ net.Listener }
 
 type vpcConn struct {
@@ -35,7 +35,8 @@ func (l vpcListener) Accept() (net.Conn, error) {
 	}}, nil
 }
 
-// routeGuest implements awshttp.Router.RouteGuest. As in AWS, an interface endpoint precedes all other ways.
+// routeGuest implements awshttp.Router.RouteGuest. It determines whether a guest reaches a service through an interface
+// endpoint, a gateway endpoint or a public address. As in AWS, an interface endpoint takes precedence.
 func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClient, refusal string) {
 	var nets *network.Account
 	nic, err := s.ec2.networks.AnyInterface(guest.Interface)
@@ -77,7 +78,8 @@ func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClie
 	return &guest, ""
 }
 
-// runsGuest keeps a compute-only node from speaking for guests that the node does not have.
+// runsGuest reports whether the guest runs on node. The check keeps a compute-only node from impersonating other
+// guests.
 func (s *Server) runsGuest(ctx context.Context, node string, guest *iam.VPCClient) bool {
 	if s.ec2.networks.CatchUp(ctx) != nil {
 		return false

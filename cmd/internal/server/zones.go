@@ -31,17 +31,18 @@ func (s *Server) startHealthChecks() {
 	})
 }
 
+// localView returns a view of this node's local copy of the metadata, which may be stale.
 func (s *Server) localView(ctx context.Context) (kv.View, error) {
 	if s.hasShare() {
 		return s.store.Share().(interface{ LastView() kv.View }).LastView(), nil
 	}
-	if s.node.ComputeOnly() { // has joined before there were shares, and has no copy
+	if s.node.ComputeOnly() { // a node that joined under an older version has no local copy
 		return s.store.View(ctx, kv.Control)
 	}
 	return s.replica().View(ctx, kv.Control)
 }
 
-// catchUpCopy returns once localView has all commits before the call.
+// catchUpCopy waits until localView reflects every commit made before the call.
 func (s *Server) catchUpCopy(ctx context.Context) error {
 	if s.hasShare() {
 		_, err := s.store.Share().Sync(ctx)

@@ -26,8 +26,8 @@ import (
 const (
 	// firstWait is how long a handshake waits for a certificate that the server does not have yet.
 	firstWait = 5 * time.Second
-	// After a failure, the server asks again after firstRetry, and then after twice the time up to lastRetry. The
-	// library remembers a failure for a minute, and Let's Encrypt allows five in an hour.
+	// Failed orders are retried with exponential backoff from firstRetry to lastRetry. autocert caches a failure for a
+	// minute, and Let's Encrypt allows five failures an hour.
 	firstRetry, lastRetry = 2 * time.Minute, time.Hour
 )
 
@@ -53,7 +53,7 @@ type ACME struct {
 // NewACME returns an ACME that has certificates once Run is called.
 func NewACME(c ACMEConfig) *ACME {
 	c.Directory = cmp.Or(c.Directory, autocert.DefaultACMEDirectory)
-	// A change from a test authority to a real one must not keep the certificates.
+	// Use one cache per ACME server, so that switching from a staging CA to a real one gets new certificates.
 	dir := filepath.Join(c.Dir, fmt.Sprintf("acme-%.4x", sha256.Sum256([]byte(c.Directory))))
 	a := &ACME{cfg: c, issued: map[string]chan struct{}{}, manager: &autocert.Manager{
 		Prompt: autocert.AcceptTOS, HostPolicy: autocert.HostWhitelist(c.Names...), Email: c.Email,
@@ -134,7 +134,7 @@ func (a *ACME) check(name string) error {
 		close(a.issued[name])
 		a.cfg.Logger.Info("certificate in service", "name", name, "expires", end)
 	}
-	// The manager begins to renew when a third of the time or 30 days are left, and keeps its errors to itself.
+	// The manager begins to renew when a third of the time or 30 days are left, and does not report renewal errors.
 	if time.Until(end) < min(end.Sub(cert.Leaf.NotBefore)/4, 25*24*time.Hour) {
 		return fmt.Errorf("%s: the certificate has not been renewed, and expires at %s", name, end.Format(time.RFC3339))
 	}

@@ -21,8 +21,8 @@ import (
 // issuedLife.
 const issuedLife, issuedRenewal = 30 * 24 * time.Hour, 24 * time.Hour
 
-// Issue returns a certificate for the public key of another node, and that of the authority in dir, all in DER. Both
-// are nil if dir has no authority.
+// Issue signs another node's public key with the CA in dir. It returns the new certificate and the CA's certificate in
+// DER, or nil for both if dir has no CA.
 func Issue(
 	secrets datadir.Secrets, dir string, publicKey []byte, names []string,
 ) (leaf, authority []byte, err error) {
@@ -45,15 +45,16 @@ func Issue(
 // Issuer calls Issue on another node, which may leave out names.
 type Issuer func(publicKey []byte, names []string) (leaf, authority []byte, err error)
 
-// Issued is like SelfSigned for a node that does not get the key of the authority. Until start has succeeded,
-// handshakes fail. If the other node has no authority, this node makes its own.
+// Issued is like SelfSigned, for a node without the CA's private key: another node issues its certificate. Handshakes
+// fail until start succeeds. If the other node has no CA, this node creates its own.
 func Issued(
 	secrets datadir.Secrets, dir string, names []string, log *slog.Logger,
 ) (_ *Source, start func(Issuer) error) {
 	s := &Source{
 		certFile: filepath.Join(dir, "cert.pem"), keyFile: filepath.Join(dir, "key.pem"), secrets: secrets, log: log,
 	}
-	s.mu.checked = time.Now().Add(issuedLife) // the files may be those of an older release
+	// Do not load the files before start: an older release may have written them.
+	s.mu.checked = time.Now().Add(issuedLife)
 	return s, func(issue Issuer) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()

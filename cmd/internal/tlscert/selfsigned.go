@@ -41,7 +41,8 @@ func SelfSigned(secrets datadir.Secrets, dir string, names []string, log *slog.L
 	certFile, keyFile := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
 	running := false
 	renew := func(now time.Time) error {
-		// On a disk that was just replaced the authority is about to be restored, and clients would refuse a new one.
+		// Do not replace a CA that disappears while the server runs. After a disk replacement it is about to be
+		// restored, and clients would not trust a new one.
 		if _, _, err := loadPair(secrets, CAFile(dir), filepath.Join(dir, "ca.key")); err != nil && running {
 			return fmt.Errorf("tls: authority: %w", err)
 		}

@@ -68,7 +68,8 @@ func (s *Source) Config() *tls.Config {
 	}
 }
 
-// current waits at most a second for the files, because their disk may hang.
+// current returns the certificate, reloading it if a check is due. It waits at most a second for the reload, because
+// the disk may hang.
 func (s *Source) current(now time.Time) *tls.Certificate {
 	if !s.mu.TryLock() {
 		return s.cert.Load()

@@ -13,7 +13,7 @@ import (
 
 // Filter selects the requests that meet all of its conditions. The zero value has none.
 type Filter struct {
-	Service, Action string // in any case
+	Service, Action string // case-insensitive
 	Account, Bucket string
 	Status          int // such as 404, or 4 for all of 4xx
 	Errors          bool
@@ -63,7 +63,8 @@ func (f *Filter) matches(e *awshttp.Event) bool {
 		(f.Account == "" || f.Account == e.Account) &&
 		(f.Bucket == "" || f.Bucket == e.Bucket) &&
 		(f.Status == 0 || f.Status == e.Status || f.Status == e.Status/100) &&
-		(!f.Errors || e.Status >= 400 || e.Status < 300 && e.Code != "") && // a response may fail after its status
+		// A request can fail after sending a 2xx status.
+		(!f.Errors || e.Status >= 400 || e.Status < 300 && e.Code != "") &&
 		e.Duration >= f.MinDuration
 }
 

@@ -15,7 +15,7 @@ import (
 
 // Record describes a request. Some fields are untrusted input, so only Text and JSON are safe to print to a terminal.
 type Record struct {
-	Time      time.Time     `json:"time"` // time of its end
+	Time      time.Time     `json:"time"` // when the request finished
 	Node      string        `json:"node,omitempty"`
 	RequestID string        `json:"requestId"`
 	Service   string        `json:"service"`
@@ -52,12 +52,14 @@ func recordOf(e *awshttp.Event) (r Record, size int) {
 	bucket, key := e.Bucket, e.Key
 	if e.Principal != nil {
 		r.Principal = keep(e.Principal.ARN)
-		if secrets, ok := e.Principal.Facts.(awshttp.Redactor); ok { // a stack may have made a name from a secret
+		// CloudFormation may have built the name from a secret.
+		if secrets, ok := e.Principal.Facts.(awshttp.Redactor); ok {
 			bucket, key = secrets.Redact(bucket), secrets.Redact(key)
 		}
 	}
 	r.Bucket, r.Key = keep(bucket), keep(key)
-	// Only the signature of a key that exists is compared. An unknown id may be a secret in the wrong place.
+	// Record the access key ID only for a signature mismatch, which implies that the key exists. An unknown ID may be a
+	// secret pasted into the wrong field.
 	if wrong, ok := errors.AsType[*sigv4.Error](e.Err); ok && wrong.Reason == sigv4.SignatureDoesNotMatch {
 		r.Claimed = keep(wrong.Detail("AWSAccessKeyId"))
 	}
@@ -67,7 +69,8 @@ func recordOf(e *awshttp.Event) (r Record, size int) {
 	return r, size + 240
 }
 
-// redact removes the secrets of a presigned URL, which a client that escapes the whole URL sends as a name.
+// redact removes presigned URL secrets from the record. They end up in the bucket or key name when a client escapes the
+// whole URL.
 func (r *Record) redact() {
 	for _, text := range []*string{&r.Bucket, &r.Key, &r.UserAgent} {
 		*text = sigv4.Redact(*text, "REDACTED")

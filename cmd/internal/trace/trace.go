@@ -2,7 +2,7 @@
 //
 // A reader polls. Its first poll makes each node keep the requests that match its filter, and a node stops that when
 // the polls stop. So every poll is authorized, a request never waits for a reader, and without a reader a request costs
-// one atomic load. What does not fit into a reader's buffer is counted.
+// one atomic load. Requests that overflow a reader's buffer are dropped and counted.
 //
 // A [Record] has no header but the user agent, and no query, body or message of an error: those may hold secrets.
 package trace
@@ -36,17 +36,17 @@ type Nodes interface {
 	AskTraces(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
 }
 
-// Query is a poll.
+// Query is one poll by a trace reader.
 type Query struct {
-	Reader string // a random name, which the reader keeps
+	Reader string // a random ID that stays the same across a reader's polls
 	Filter Filter // only the first poll's filter applies
 }
 
-// Page is what has happened since the last poll.
+// Page holds the requests that finished since the last poll.
 type Page struct {
-	Records []Record `json:"records"` // in the order of their ends
+	Records []Record `json:"records"` // in order of completion
 	Dropped int      `json:"dropped"` // requests that matched, but did not fit into a buffer
-	Began   []string `json:"began"`   // the nodes that have kept nothing before this poll
+	Began   []string `json:"began"`   // the nodes that started tracing with this poll
 	Missing int      `json:"missing"` // nodes that have not responded
 }
 

@@ -20,7 +20,7 @@ func Format(service, region, account, resource string) string {
 // String returns the text of the ARN.
 func (a ARN) String() string { return Format(a.Service, a.Region, a.Account, a.Resource) }
 
-// Parse reports false for text that lacks a field, the service or the resource.
+// Parse parses an ARN. It reports false if a field is missing, or if the service or resource is empty.
 func Parse(text string) (ARN, bool) {
 	rest, ok := strings.CutPrefix(text, prefix)
 	f := strings.SplitN(rest, ":", 4)

@@ -50,9 +50,9 @@ func (a Algorithm) Allows(t Type) bool {
 	return t == Composite && specs[a].composite || t == FullObject && specs[a].full
 }
 
-// MultipartType returns the checksum type of a multipart upload that requests the algorithm a with the type asked. That
-// is asked if a allows it, or the default if no type was requested (COMPOSITE, but FULL_OBJECT for CRC64NVME).
-// Otherwise it returns ErrType.
+// MultipartType returns the checksum type for a multipart upload with algorithm a. It returns the requested type,
+// asked, if a allows it, and otherwise ErrType. If no type was requested, the default is COMPOSITE, or FULL_OBJECT for
+// CRC64NVME.
 func (a Algorithm) MultipartType(asked Type) (Type, error) {
 	switch {
 	case !a.Valid():

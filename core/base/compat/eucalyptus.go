@@ -2,8 +2,8 @@ package compat
 
 import "strings"
 
-// CutServicePath splits the path of an S3 request into the path under which Eucalyptus served S3, which is empty if the
-// request has none, and the rest.
+// CutServicePath splits an S3 request path into Eucalyptus's service prefix, such as /services/Walrus, and the rest.
+// service is empty if there is no such prefix.
 func CutServicePath(path string) (service, rest string) {
 	for _, service := range [...]string{"/services/objectstorage", "/services/Walrus"} {
 		if rest, ok := strings.CutPrefix(path, service); ok && (rest == "" || rest[0] == '/') {

@@ -29,7 +29,7 @@ type Config[Key comparable] struct {
 	// Workers is how many keys are reconciled at a time. The default is 1. See also [Idle] and [AcquireSlow].
 	Workers int
 	// Account returns the account that a key's work is for, or "" if there is none. Set it wherever tenants cause the
-	// work: accounts then share the workers as [Turns] describes, with [SpareSlots] further ones. Account must be
+	// work: accounts then share the workers as [Turns] describes, with [SpareSlots] extra workers. Account must be
 	// quick. An error counts as a failure of Reconcile. See also [Gate].
 	Account func(ctx context.Context, key Key) (string, error)
 	// RateLimited subjects the work to its account's rate limit. Set it if a tenant can make the work call APIs or send
@@ -37,7 +37,8 @@ type Config[Key comparable] struct {
 	RateLimited bool
 	// Essential exempts the work from quarantine, because data or revocations depend on the work.
 	Essential bool
-	// IgnorePauses continues the work of closed accounts. Set it only for work that uses no tenant's authority.
+	// IgnorePauses keeps the work running for closed accounts. Set it only for work that does not act with a tenant's
+	// permissions.
 	IgnorePauses bool
 	// MinBackoff is the wait after a key's first failure. The wait doubles with each further failure, up to MaxBackoff.
 	// The defaults are 200 ms and 30 s.
@@ -49,8 +50,8 @@ type Config[Key comparable] struct {
 // Controller calls a Reconcile function for the keys that were added to it. It is safe for concurrent use.
 type Controller[Key comparable] struct{ engine *engine }
 
-// engine is a Controller without its type of key. The compiler builds the methods of a generic type again in each
-// package that can reach the type, so the logic is here.
+// engine is the non-generic implementation of Controller. The compiler builds the methods of a generic type again in
+// each package that can reach the type, so the logic is here.
 type engine struct {
 	cfg      Config[any] // without Sources
 	sources  []func(context.Context)
@@ -62,17 +63,17 @@ type engine struct {
 
 	mu      sync.Mutex
 	keys    map[any]*entry
-	grown   bool            // keys has had more than a few entries, and a map never shrinks
+	grown   bool            // keys grew large; replace it once empty, since maps never shrink
 	running context.Context // the context of Run; nil while Run is not running
 	timers  []*time.Timer   // timers of the periodic sources
-	listing *streak         // see NoteListing
+	listing *streak         // consecutive failures to list the keys
 }
 
 // entry is a key that is waiting or being reconciled. While the controller runs, each entry has either a goroutine or a
 // timer.
 type entry struct {
 	due    bool          // the key was added since its last call began
-	urgent bool          // and by AddNow
+	urgent bool          // the key was added by AddNow, which cancels the backoff
 	added  chan struct{} // wakes While during a call
 
 	timer   *time.Timer   // ends the wait for the next call
@@ -233,7 +234,7 @@ func (c *engine) enqueue(key any, urgent bool) {
 	}
 }
 
-// serve reconciles one key until the key has to wait, or nothing more is asked for it.
+// serve reconciles one key repeatedly, until the key has to wait on a timer or is no longer queued.
 func (c *engine) serve(ctx context.Context, key any, e *entry) {
 	growStack(false)
 	for again := true; again; {
@@ -334,8 +335,8 @@ func (c *engine) call(ctx context.Context, key any, e *entry) (Result, error) {
 	return result, err
 }
 
-// contain calls Reconcile. In the work of an account, a run-time panic becomes an error: the record that has caused the
-// panic would otherwise end each node that takes over the work, and with it the service of all other accounts.
+// contain calls Reconcile. For tenants' work it turns a runtime panic into an error. Otherwise one bad record would
+// crash each node that takes over the work, causing an outage for all accounts.
 func (c *engine) contain(ctx context.Context, key any) (_ Result, err error) {
 	if c.cfg.Account != nil {
 		defer func() {
@@ -343,7 +344,7 @@ func (c *engine) contain(ctx context.Context, key any) (_ Result, err error) {
 			case nil:
 			case runtime.Error:
 				err = fmt.Errorf("panic: %w\n%s", p, debug.Stack())
-			default: // for example, a store that must not continue
+			default: // a deliberate panic, such as a fatal storage error
 				panic(p)
 			}
 		}()

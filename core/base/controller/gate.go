@@ -6,7 +6,8 @@ import "context"
 // requests. Each call of a controller with Config.Account passes these checks, in this order:
 //
 //  1. The call waits for its account's rate limit, without a worker slot.
-//  2. The call is omitted while its account is paused, and is cancelled when the account is paused or recovered.
+//  2. The call is skipped while its account is paused. It is cancelled when the account is paused or recovered from a
+//     compromise.
 //  3. The call is omitted while its key is quarantined.
 //  4. The call waits for its account's memory budget where it calls [Reserve].
 //

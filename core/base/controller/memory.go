@@ -9,8 +9,8 @@ import (
 // AccountMemory is the byte budget of one account's background work on a node.
 const AccountMemory = 384 << 20
 
-// Memory tracks the bytes that each account's background work holds. A round of work calls [Reserve]. A job that keeps
-// state between its rounds calls [Memory.Retain].
+// Memory tracks the bytes that each account's background work holds. A round of work (one call of Reconcile) calls
+// [Reserve]. A job that keeps state between its rounds calls [Memory.Retain].
 //
 // An account can always have one reservation, whatever its size. Otherwise an oversized item would wait forever, and so
 // would the SNS delivery for which a stack that retains the whole budget is waiting.
@@ -78,9 +78,9 @@ func (m *Memory) Unreserved(account string) int {
 // ctx is done. It replaces the round's earlier reservation, and never waits if the new one is smaller. So a round can
 // reserve its worst case, read its item, and then reserve the actual size.
 //
-// The reservation ends with the worker slot, which includes calls of [Idle] and [AcquireSlow]. So a round never holds
-// memory while it waits for a slot, and cannot deadlock with a round that holds a slot and waits for memory. The rules
-// of Idle for ctx apply.
+// The reservation is released with the worker slot, including when [Idle] or [AcquireSlow] gives the slot up. So a
+// round never holds memory while it waits for a slot, and cannot deadlock with a round that holds a slot and waits for
+// memory. The rules of Idle for ctx apply.
 func Reserve(ctx context.Context, bytes int) error {
 	w, ok := ctx.Value(workerKey{}).(*worker)
 	if !ok || w.memory == nil {

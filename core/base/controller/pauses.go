@@ -14,22 +14,22 @@ import (
 // Pauses tracks the accounts whose background work is paused, and the individual resources whose work is suspended. It
 // is safe for concurrent use. The zero value and nil pause nothing.
 type Pauses struct {
-	paused    atomic.Pointer[map[string]bool] // a change replaces the map
-	suspended atomic.Pointer[map[Work]bool]   // likewise
+	paused    atomic.Pointer[map[string]bool] // copy-on-write
+	suspended atomic.Pointer[map[Work]bool]   // copy-on-write
 
 	mu      sync.Mutex
 	running map[*context.CancelFunc]string // the calls in progress, with their accounts
-	held    map[string]map[any]func()      // keyed by account: what adds each key again that was left out
+	held    map[string]map[any]func()      // by account: callbacks that requeue the keys skipped during a pause
 }
 
-// Work identifies an account's stored background work, by the same name as table.Authority.
+// Work identifies one resource's background work. Resource is the name that table.Authority uses.
 type Work struct{ Account, Resource string }
 
 // SuspendedPoll is how soon suspended work should check whether it has been released.
 const SuspendedPoll = 2 * time.Second
 
-// Suspended reports whether the recovery from a compromise has suspended some work. The context must come from
-// [WithGate]. Whoever acts on stored authority asks before each round.
+// Suspended reports whether a resource's work was suspended when its account was recovered from a compromise. ctx must
+// come from [WithGate]. Work that acts with a tenant's stored permissions must check it before each round.
 func Suspended(ctx context.Context, account, resource string) bool {
 	return gateOf(ctx).Pauses.Suspended(account, resource)
 }
@@ -47,8 +47,8 @@ func (p *Pauses) SuspendedWork() map[Work]bool {
 	return opt.Value(p.suspended.Load())
 }
 
-// SetSuspended replaces the suspended work, and keeps the map. It interrupts the running calls of the accounts with
-// newly suspended work, so that a long export does not run to its end.
+// SetSuspended replaces the suspended work, and takes ownership of the map. It interrupts the running calls of the
+// accounts with newly suspended work, so that a long export does not run to its end.
 func (p *Pauses) SetSuspended(all map[Work]bool) {
 	before, affected := opt.Value(p.suspended.Swap(&all)), map[string]bool{}
 	for work := range all {

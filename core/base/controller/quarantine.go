@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// crashLimit is during how many crashes an item must have been running to be quarantined.
+	// crashLimit is the number of crashes after which an item that was running during each of them is quarantined.
 	crashLimit = 3
 	// A quarantine lasts for firstQuarantine, and eight times as long after each further crash.
 	firstQuarantine, longestQuarantine = time.Minute, 24 * time.Hour
@@ -28,7 +28,8 @@ const (
 // by exhausting its memory, would otherwise deny service to all tenants forever.
 //
 // A process cannot record why it was killed. So after a crash, the next process keeps a journal of the items that are
-// running. Each further crash counts against all of these. A process that follows a clean shutdown pays nothing.
+// running. Each further crash counts against all of these. A process that follows a clean shutdown does not journal its
+// running items.
 //
 // That evidence also points at innocent items, and at all items after unrelated kills. Two rules protect them: every
 // quarantine expires, and the items then run one at a time, so that the next crash counts only against its cause.
@@ -160,7 +161,8 @@ func (q *Quarantine) enter(job, account string, key any) (_ *Item, admitted bool
 	return item, true
 }
 
-// suspectRuns ignores an item whose observation is over, because a round of a busy replication queue may never end.
+// suspectRuns reports whether an item that has reached crashLimit is running. It ignores items past their observation
+// period, because a round of a busy replication queue may never end.
 func (q *Quarantine) suspectRuns() bool {
 	for _, item := range q.journal.Items {
 		if item.Running && item.Crashes >= crashLimit && time.Since(q.started) <= item.duration()+observation {
@@ -170,8 +172,8 @@ func (q *Quarantine) suspectRuns() bool {
 	return false
 }
 
-// leave finishes a round of an item. A round that only succeeds proves little, because a later one may be the harmful
-// one.
+// leave marks an item as no longer running. It resets the crash count only if the item's work is finished, because
+// after one successful round a later one may still crash.
 func (q *Quarantine) leave(item *Item, finished bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

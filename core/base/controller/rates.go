@@ -13,7 +13,8 @@ import (
 // it would keep a worker from other accounts. Instead a round may overdraw the account's token bucket, and the
 // account's next rounds wait, in order of arrival, until that debt is repaid.
 //
-// The listener has a bucket of its own. Otherwise a busy stack would keep its owner from cancelling it.
+// API requests from clients use a separate token bucket. Otherwise a busy CloudFormation stack would keep its owner
+// from cancelling it.
 type Rates struct {
 	limit func(account string) int64
 
@@ -94,8 +95,8 @@ func CountCall(ctx context.Context) {
 	}
 }
 
-// Throttled reports whether the calling Reconcile has made a call, and its account has none left. A round that could
-// make many more calls should then end early.
+// Throttled reports whether the calling Reconcile has made a call, and its account has run out of tokens. A round that
+// could make many more calls should then end early.
 func Throttled(ctx context.Context) bool {
 	w, ok := ctx.Value(workerKey{}).(*worker)
 	if !ok || w.calls.Load() == 0 {

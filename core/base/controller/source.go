@@ -14,7 +14,7 @@ type Source[Key comparable] func(ctx context.Context, c *Controller[Key])
 // A Lister calls add for every key that may need work.
 type Lister[Key comparable] func(ctx context.Context, add func(Key)) error
 
-// Resync returns a source that calls list at once and then after every period. The keys do not end a backoff.
+// Resync returns a source that calls list at once and then after every period. Keys in backoff keep waiting.
 func Resync[Key comparable](period time.Duration, list Lister[Key]) Source[Key] {
 	return func(ctx context.Context, c *Controller[Key]) {
 		resync := func() {
@@ -60,7 +60,7 @@ func Rows(store kv.Store, prefix string) Source[string] {
 	return Watch(store, list, Written(prefix))
 }
 
-// Written returns the last argument of [Watch] that adds the written rows with a prefix, as [Rows] does.
+// Written returns a changed function for [Watch] that enqueues each written row with the prefix, as [Rows] does.
 func Written(prefix string) func(kv.Event, func(string)) {
 	return func(commit kv.Event, add func(string)) {
 		for _, put := range commit.Puts {
@@ -113,8 +113,8 @@ func OnPut(store kv.Store, prefixes ...string) Source[Singleton] {
 	})
 }
 
-// TimedJob is [Job] for work that expires data or a protection by wall-clock time. A fast clock would do that too
-// early, so run gets a lower bound on the current time, and is not called while clock skew is suspected.
+// TimedJob is [Job] for work that expires data or locks by wall-clock time. A fast clock would do that too early, so
+// run gets a lower bound on the current time, and is not called while clock skew is suspected.
 func TimedJob(
 	store kv.Store, run func(context.Context, time.Time) error,
 ) func(context.Context, Singleton) (Result, error) {
@@ -127,5 +127,5 @@ func TimedJob(
 	}
 }
 
-// DoubtPause is the time after which work that waits for a trusted clock looks again.
+// DoubtPause is the retry interval for work that is paused because of suspected clock skew.
 const DoubtPause = 10 * time.Second

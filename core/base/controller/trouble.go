@@ -74,11 +74,12 @@ func (all *troubles) waiting(name string, since time.Time, limit time.Duration) 
 	}
 }
 
+// examine adds the controller's failing and overdue keys to all.
 func (c *engine) examine(all *troubles) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all.failing(c.cfg.Name, c.listing)
-	served := map[string]bool{} // accounts whose keys wait for their own other keys
+	served := map[string]bool{} // accounts with a running key; their other keys are not overdue
 	for key, e := range c.keys {
 		all.failing(c.cfg.Name, e.failing)
 		if e.active && key == (Singleton{}) && e.due {
@@ -105,7 +106,7 @@ func (c *engine) noteListing(err error) error {
 	return err
 }
 
-// change calls f with the lock and the maps of m, unless m is nil.
+// change calls f with m locked and its maps initialized. It does nothing if m is nil.
 func (m *Metrics) change(f func()) {
 	if m == nil {
 		return
@@ -123,7 +124,7 @@ func (m *Metrics) NoteRound(name string, err error) {
 	m.change(func() { m.loops[name] = m.loops[name].after(err) })
 }
 
-// queue is one of the stored queues that have a name.
+// queue identifies a persistent queue by job name and ID.
 type queue struct {
 	name string
 	id   any

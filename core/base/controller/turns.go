@@ -11,19 +11,20 @@ import (
 // SpareSlots is how many accounts can begin work at once while the long work of others holds all ordinary slots.
 const SpareSlots = 4
 
-// Turns is a semaphore whose slots are shared by account. An account that is alone may hold all ordinary slots. A slot
-// that becomes free goes to the waiting account that holds the fewest, and among those to each in turn. Spare slots are
-// only for accounts that hold no slot, so such an account need not wait until the work of another has ended. The
-// callers of one account are served in the order of their arrival. Turns is safe for concurrent use.
+// Turns is a semaphore that shares its slots fairly between accounts. Without contention, one account may hold all
+// ordinary slots. A freed slot goes to the waiting account that holds the fewest, with ties broken round-robin. Spare
+// slots are reserved for accounts that hold none, so that they need not wait for another account's work to finish.
+// Callers within an account are served in FIFO order. Turns is safe for concurrent use.
 type Turns struct {
 	slots, spare int
 
 	mu       sync.Mutex
 	used     int
 	accounts map[string]*holding // the accounts that hold a slot or wait for one
-	waiting  []*holding          // in the order in which they are served if they hold equally many slots
+	waiting  []*holding          // accounts with waiters, in round-robin order
 }
 
+// holding tracks one account's slots and waiters.
 type holding struct {
 	account string
 	held    int

@@ -12,7 +12,7 @@ import (
 type worker struct {
 	account string
 	added   <-chan struct{} // receives when the call's key was added
-	held    *Turns          // in which the call holds a slot, or nil
+	held    *Turns          // the semaphore in which the call holds a slot, or nil
 	slow    *Turns
 	stopped context.Context // done when the controller stops
 

@@ -31,11 +31,11 @@ type Level int64
 const (
 	// Last stops the audit log, together with the devices.
 	Last Level = iota
-	// Floor stops every guest and every mirror that takes more space.
+	// Floor stops every guest and volume mirror whose disk usage grows.
 	Floor
 	// Bulk stops bulk writes for tenants: scratch files, cached images, new volumes, saved memory.
 	Bulk
-	// Shared stops the guests of the accounts that hold the most, and refuses volumes that are written in full.
+	// Shared stops the guests of the accounts that use the most space, and refuses volumes that are written in full.
 	Shared
 )
 
@@ -71,7 +71,7 @@ func (s Space) Above(l Level) int64 {
 	return s.Free - Reserve - int64(l)*margin
 }
 
-// fastest is the speed of writing, in bytes per millisecond, that measurements keep up with: about 4 GB/s.
+// fastest is the highest write rate that polling keeps up with, in bytes per millisecond: about 4 GB/s.
 const fastest = 4 << 20
 
 // NextLook returns the time after which the disk has to be measured again, so that no writer is far below a level.

@@ -22,14 +22,15 @@ var ErrRefused = errors.New("the address is private or the server's own, and --e
 
 // Guard decides which addresses tenants may reach. The zero value allows the public addresses of other machines.
 type Guard struct {
-	Allowed []Rule           // further addresses
+	Allowed []Rule           // exceptions that the operator allows
 	Network platform.Network `json:"-"`
 
 	purpose Purpose
 	account string
 }
 
-// For returns the guard for a connection. Without For, no rule applies that names purposes or accounts.
+// For returns a copy of g for connections with the given purpose and account. Rules that are restricted by purpose or
+// account apply only to such a copy.
 func (g Guard) For(purpose Purpose, account string) Guard {
 	g.purpose, g.account = purpose, account
 	return g

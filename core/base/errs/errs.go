@@ -53,7 +53,7 @@ func (k Kind) String() string {
 // ("NoSuchUpload"); if it is empty, the error code is derived from the kind.
 type Reason string
 
-// E is an error of core.
+// E is the error type of the core packages.
 type E struct {
 	Op       string // the operation: "object.Put"
 	Kind     Kind

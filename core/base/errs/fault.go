@@ -22,7 +22,7 @@ func OfServer(err error) bool {
 		return true
 	case Canceled:
 		return !errors.Is(err, context.Canceled)
-	case Unavailable: // the other reasons name limits
+	case Unavailable: // other reasons indicate capacity or rate limits
 		return e.Reason == "" && e.Err != nil || e.Reason == "Unavailable"
 	}
 	return false

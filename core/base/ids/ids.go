@@ -93,7 +93,7 @@ func New(k Kind) string {
 	var raw [digits]byte
 	_, _ = rand.Read(raw[:]) // never returns an error
 	id := make([]byte, 0, len(k)+1+digits)
-	id = append(append(id, k...), '-', '0') // like the 17 digits of AWS
+	id = append(append(id, k...), '-', '0') // AWS's 17-digit IDs also start with 0
 	for _, b := range raw[1:] {
 		id = append(id, hexDigits[b&0xF])
 	}

@@ -9,7 +9,7 @@ import (
 // Names holds EC2's names for a resource kind. They differ in spelling, and clients compare error codes exactly.
 type Names struct {
 	Type      string      // in ARNs, tag specifications and filters; empty if resources of this kind cannot have tags
-	Malformed errs.Reason // error code for malformed IDs; empty if EC2 indicates that they do not exist
+	Malformed errs.Reason // error code for malformed IDs; empty if EC2 reports them as not found
 	Absent    errs.Reason // error code for IDs that do not exist
 	Noun      string      // in messages: "The vpc ID 'vpc-1' does not exist"
 }
@@ -23,7 +23,7 @@ var kinds = map[Kind]Names{
 	RAMDisk:     {"image", "InvalidRamDiskId.Malformed", "InvalidAMIID.NotFound", "image id"},
 	ExportImageTask: {"export-image-task", "InvalidExportTaskID.Malformed", "InvalidExportTaskID.NotFound",
 		"export task ID"},
-	// EC2 has only this code
+	// For import tasks, EC2 uses the same code for malformed and unknown IDs.
 	ImportImageTask: {"import-image-task", "InvalidConversionTaskId.Malformed", "InvalidConversionTaskId.Malformed",
 		"import task ID"},
 	ImportSnapshotTask: {"import-snapshot-task", "InvalidConversionTaskId.Malformed",

@@ -15,7 +15,7 @@ func Or[T any](member *T, byDefault T) T {
 	return *member
 }
 
-// NonZero returns v as a member, which is absent if v is the zero value.
+// NonZero returns a pointer to v, or nil if v is the zero value.
 func NonZero[T comparable](v T) *T {
 	var zero T
 	if v == zero {
@@ -24,7 +24,8 @@ func NonZero[T comparable](v T) *T {
 	return &v
 }
 
-// Map converts the items of a list. The result is never nil, because clients expect the element of an empty list.
+// Map converts the items of a list. The result is never nil, because clients expect an empty list to be present in the
+// response.
 func Map[From, To any](list []From, convert func(From) To) []To {
 	out := make([]To, len(list))
 	for i, item := range list {

@@ -13,8 +13,8 @@ const (
 		"X-Amz-Date, X-Amz-SignedHeaders, and X-Amz-Expires parameters."
 )
 
-// splitHeaderV4 splits "Credential=…, SignedHeaders=…, Signature=…", which follows the algorithm. It also returns
-// the credential with an error, if the credential comes before the fault.
+// splitHeaderV4 splits "Credential=…, SignedHeaders=…, Signature=…", which follows the algorithm. On error, it still
+// returns the credential if that precedes the malformed component.
 func splitHeaderV4(rest string) (credential, signedHeaders, signature string, _ *Error) {
 	for rest != "" {
 		var item string

@@ -82,7 +82,8 @@ func parseTimestamp(s string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// verifyQueryV2 signs method, host, path and all sorted parameters but the signature.
+// verifyQueryV2 verifies a Query API Version 2 signature, which covers the method, host, path and all other parameters
+// in sorted order.
 func (v *Verifier) verifyQueryV2(r *Request, a *Auth, secret string) (Verified, error) {
 	s := v.scratch.Get().(*scratch)
 	defer v.scratch.Put(s)

@@ -145,7 +145,7 @@ type Config struct {
 	// DenyOddExpires reports an X-Amz-Expires that is not a number between one second and one week as denied access,
 	// instead of as an invalid parameter.
 	DenyOddExpires bool
-	// CacheSize bounds the signing keys that are kept; 0 means 32,768, of which half may be in use.
+	// CacheSize limits the number of cached signing keys, split evenly between two generations. 0 means 32,768.
 	CacheSize int
 }
 

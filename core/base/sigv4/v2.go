@@ -80,7 +80,7 @@ func (v *Verifier) bodyOfV2(r *Request, a *Auth) *Error {
 	return nil
 }
 
-// verifyV2 signs S3's Version 2 string to sign with HMAC-SHA1.
+// verifyV2 verifies an S3 Version 2 (HMAC-SHA1) signature, also trying the variants that known clients produce.
 func (v *Verifier) verifyV2(r *Request, a *Auth, secret string) (Verified, error) {
 	sent := len(r.Headers)
 	if a.Scheme == V2Presigned {
@@ -132,7 +132,8 @@ func verifiedV2(a *Auth) Verified {
 	}
 }
 
-// stringToSignV2 is S3's: method, three standard headers, the x-amz-* headers and the resource.
+// stringToSignV2 builds S3's Version 2 string to sign: method, three standard headers, the x-amz-* headers and the
+// resource.
 func stringToSignV2(r *Request, a *Auth, v variant) string {
 	var b []byte
 	b = append(b, r.Method...)
@@ -152,7 +153,7 @@ func stringToSignV2(r *Request, a *Auth, v variant) string {
 	return string(appendResourceV2(b, r, v))
 }
 
-// standardHeaderV2 returns a header that has a line of its own.
+// standardHeaderV2 returns the trimmed value of Content-MD5 or Content-Type for the string to sign.
 func standardHeaderV2(r *Request, lower string) string {
 	value, _ := r.header(lower)
 	return strings.Trim(value, " \t")

@@ -43,7 +43,7 @@ type Config struct {
 	Objects   *object.Service
 	Snapshots *recovery.Snapshotter
 	DataDir   string
-	Program   string // the version
+	Program   string // version of the binary
 	Network   platform.Network
 
 	Logger      *slog.Logger
@@ -63,7 +63,7 @@ func New(cfg Config) *Service { return &Service{cfg: cfg} }
 type Place struct {
 	Location   string            `json:"location"`            // an absolute path, or s3://BUCKET/PREFIX
 	Endpoint   string            `json:"endpoint,omitempty"`  // endpoint of the S3 service; "" is Amazon's
-	Variables  map[string]string `json:"variables,omitempty"` // AWS's, such as AWS_ACCESS_KEY_ID
+	Variables  map[string]string `json:"variables,omitempty"` // AWS variables, such as AWS_ACCESS_KEY_ID
 	Passphrase string            `json:"passphrase,omitempty"`
 }
 
@@ -91,7 +91,7 @@ func (p Place) target(network platform.Network) (backup.Target, error) {
 // state is the only row of this package.
 type state struct {
 	Status
-	Sealed []byte // the Place of the schedule
+	Sealed []byte // the schedule's Place, encrypted
 }
 
 var states = table.Table[state]{
@@ -149,5 +149,5 @@ func References(ctx context.Context, view kv.View, visit func(blobref.Ref, strin
 	})
 }
 
-// refused reports an error as a mistake of the operator.
+// refused wraps err as an invalid request by the operator.
 func refused(err error) error { return errs.New(errs.Invalid, "", "%v", err) }

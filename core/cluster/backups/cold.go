@@ -27,7 +27,8 @@ func (s *Service) Snapshot(ctx context.Context, place string) (taken recovery.Sn
 	return taken, release, err
 }
 
-// OldestEpoch returns the lowest epoch of the backups in a repository. It is 0 if that is not certain.
+// OldestEpoch returns the lowest epoch among a repository's backups, or 0 if it cannot be determined. A backup's epoch
+// tells the server which tiered data to retain for it.
 func OldestEpoch(ctx context.Context, repo *backup.Repository) int64 {
 	all, err := repo.List(ctx)
 	if err != nil || len(all) == 0 {
@@ -43,7 +44,8 @@ func OldestEpoch(ctx context.Context, repo *backup.Repository) int64 {
 	return oldest
 }
 
-// ReferencesOfStopped is References for a stopped server, which would not learn that a backup needs its tiered data.
+// ReferencesOfStopped is like References, for a stopped server. It fails if there is tiered data, because the server
+// would not know to retain that data for the backup.
 func ReferencesOfStopped(ctx context.Context, view kv.View, visit func(blobref.Ref, string) error) error {
 	if found, err := cold.Any(view); found || err != nil {
 		return cmp.Or(err, errors.New("the server has object data in remote tiers, which it retains only for backups "+

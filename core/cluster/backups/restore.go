@@ -60,7 +60,8 @@ func (s *Service) RestoreBucket(ctx context.Context, in RestoreInput) (res Resto
 	return res, err
 }
 
-// find returns an authentic backup of this server. The keys of another server's encrypted objects would be unknown.
+// find opens a backup and verifies that this server made it. Another server's backup is rejected, because the keys for
+// its encrypted objects are unknown.
 func (s *Service) find(ctx context.Context, from Place, id string) (*backup.Repository, *backup.Manifest, error) {
 	t, err := from.target(s.cfg.Network)
 	if err != nil {

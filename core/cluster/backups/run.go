@@ -155,9 +155,9 @@ func (r *run) maintain(ctx context.Context, made time.Time) error {
 	return r.cfg.Objects.Cold.Advance(ctx, c.Place, OldestEpoch(ctx, r.repo))
 }
 
-// surplus returns the backups that are neither among the last keep, nor among the last keep that are complete. made is
-// the time of the backup that was just made. A later time shows a wrong clock, so that backup is neither counted nor
-// pruned.
+// surplus returns the IDs of the backups to prune. It retains the newest keep backups, and also the newest keep
+// complete ones. made is the time of the backup that was just made. A later time shows a wrong clock, so that backup is
+// neither counted nor pruned.
 func surplus(oldestFirst []backup.Listed, keep int, made time.Time) map[string]bool {
 	oldestFirst = slices.DeleteFunc(oldestFirst, func(l backup.Listed) bool { return l.Manifest.Created.After(made) })
 	drop, complete := make(map[string]bool), 0

@@ -18,7 +18,7 @@ type Policy struct {
 	At          time.Duration `json:"at"`   // the time of day in UTC from which the periods are counted
 	Keep        int           `json:"keep"` // number of complete backups
 	VerifyEvery time.Duration `json:"verifyEvery"`
-	Rate        int64         `json:"rate"` // bytes that are read in a second; 0 means no limit
+	Rate        int64         `json:"rate"` // read limit in bytes per second; 0 means no limit
 }
 
 const (
@@ -44,14 +44,14 @@ func (p Policy) validate() error {
 type Schedule struct {
 	Policy
 	Place     string    `json:"place"`
-	Set       time.Time `json:"set"`                 // also identifies the schedule
+	Set       time.Time `json:"set"`                 // when the schedule was set; also serves as its ID
 	Suspended bool      `json:"suspended,omitempty"` // see PrepareCopy
 
-	Made     time.Time `json:"made,omitzero"`   // the snapshot of the last backup, complete or not
+	Made     time.Time `json:"made,omitzero"`   // snapshot time of the last backup, complete or not
 	Failed   time.Time `json:"failed,omitzero"` // the end of the last run, if that has failed
 	Failure  string    `json:"failure,omitempty"`
 	Verified time.Time `json:"verified,omitzero"`
-	Damaged  int       `json:"damaged,omitempty"` // files, by the last verification
+	Damaged  int       `json:"damaged,omitempty"` // corrupt files found by the last verification
 }
 
 // due returns when the next backup should begin.
@@ -62,7 +62,7 @@ func (c *Schedule) due() time.Time {
 	return c.Made.Add(-c.At).Truncate(c.Every).Add(c.At + c.Every)
 }
 
-// wait returns the time until the next attempt. Times that a wrong clock has left in the future delay nothing.
+// wait returns the time until the next attempt. It ignores future timestamps left by a wrong clock.
 func (c *Schedule) wait(now time.Time) (wait time.Duration) {
 	if d := c.due().Sub(now); d <= c.Every {
 		wait = d

@@ -19,7 +19,7 @@ type Backup struct {
 	ID    string    `json:"id"`
 	Time  time.Time `json:"time"` // time of its snapshot
 	Place string    `json:"place"`
-	// OldestEpoch is the result of that function for the backup destination, or 0.
+	// OldestEpoch is the lowest epoch among the destination's backups, or 0 if unknown; see [OldestEpoch].
 	OldestEpoch int64 `json:"oldestEpoch,omitempty"`
 }
 

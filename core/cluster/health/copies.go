@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// Copies says on how many disks of one server the metadata store and the keys are up to date.
+// Copies counts the disks of one server that hold an up-to-date copy of the metadata store and of the keys.
 type Copies struct {
 	Store  int               `json:"store"`
 	Keys   int               `json:"keys"`
 	Wanted int               `json:"wanted"`
-	Faults map[string]string `json:"faults,omitempty"` // keyed by data directory, why it lacks a copy that is wanted
+	Faults map[string]string `json:"faults,omitempty"` // why a wanted copy is missing, by data directory
 }
 
 // copies reports the disks that lack their copy of the metadata store or of the keys. If the device on such a disk has
-// a problem, that problem takes the message, because its remedy also restores the copy.
+// a problem, the message is merged into that problem, because its remedy also restores the copy.
 func (a *assessment) copies() {
 	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
 		c, node, there := a.Reports[id].Copies, "", ""

@@ -46,7 +46,7 @@ func (a *assessment) devices() {
 			a.add(KindDevice, fmt.Sprintf("run %s to return it to service, or aureole ring remove %d to remove it",
 				activate, d.ID)+
 				replace, "%s is marked failed", what)
-		case !u.Works && d.Node != a.Self && a.Nodes[d.Node] != "": // the problem of its node explains that
+		case !u.Works && d.Node != a.Self && a.Nodes[d.Node] != "": // already reported as a problem of its node
 		case !u.Attached:
 			a.add(KindDevice, "mount its disk, then run "+activate+replace, "%s is missing", what)
 		case !u.Works:
@@ -60,7 +60,7 @@ func (a *assessment) devices() {
 	}
 }
 
-// count returns, by node, the number of working devices that are to take data and satisfy ok.
+// count returns, by node, the number of working devices that the ring assigns data to and satisfy ok.
 func (a *assessment) count(ok func(blobpool.DeviceUsage) bool) map[string]int {
 	by := make(map[string]int)
 	for _, u := range a.Devices {
@@ -117,7 +117,7 @@ func (a *assessment) writes() int {
 	return a.spareWriters(a.writers(a.sound))
 }
 
-// reads returns the number of further nodes without which every blob can be read.
+// reads returns how many more nodes can fail while every blob stays readable. It also reports missing replicas.
 func (a *assessment) reads() (spare int) {
 	if a.Shards == nil {
 		if b := a.Blobs; len(a.Problems) == 0 && b != nil && b.Short > 0 && b.Fewest == 0 {
@@ -162,7 +162,7 @@ func (a *assessment) reads() (spare int) {
 			"the blobs to a layout that fits the remaining nodes",
 			"%d blobs lack fragments, and too few nodes are available for erasure code %v",
 			b.Short, code)
-	case b.Short > 0 && awaited: // the number is out of date with the next upload, and nothing is copied yet
+	case b.Short > 0 && awaited: // omit the count: each upload changes it, and repair has not begun
 		a.add(KindReplicas, "the cluster repairs them when the missing devices work again or are marked failed, "+
 			"which happens after --device-timeout", "some blobs have fewer than %s", wanted)
 	case b.Short > 0:
@@ -172,7 +172,7 @@ func (a *assessment) reads() (spare int) {
 	return a.Blobs.Tolerates(min(fewest-1, a.Ring.Tolerates(usable)))
 }
 
-// conversion reports the blobs that keep their erasure code for lack of space, and a pause.
+// conversion reports paused rebalancing, and erasure code conversions that are waiting for free space.
 func (a *assessment) conversion() {
 	if a.Ring != nil && a.Ring.Paused() {
 		a.add(KindOther, "when all nodes and disks are added, run aureole ring resume",

@@ -8,7 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/clock"
 )
 
-// doubts reports the nodes that have stopped deleting, because their evidence is doubtful.
+// doubts reports the nodes that have paused deletion as a precaution, because of clock skew or suspiciously many
+// orphaned blobs.
 func (a *assessment) doubts() {
 	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
 		r, where := a.Reports[id], ""
@@ -24,7 +25,8 @@ func (a *assessment) doubts() {
 	}
 }
 
-// clock reports clock skew. A node becomes unready only if the others outvote it, so that the region stays available.
+// clock reports clock skew. A node becomes unready only if the other nodes' clocks outvote its own, so that the region
+// stays available.
 func (a *assessment) clock(id, where string) {
 	c, own := a.Reports[id].Clock, a.Reports[a.Self].Clock
 	shows := "it shows " + c.Wall.Format(time.RFC3339)

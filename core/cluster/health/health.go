@@ -27,7 +27,7 @@ type Observation struct {
 	Process
 	Unreadable string // why the server cannot read all shards; empty if it can
 	Removed    bool   // another node has said that the server was removed from the cluster
-	Stuck      bool   // the observation has not ended in time, and has only the symptoms of this server
+	Stuck      bool   // the observation timed out, and holds only this server's symptoms
 	Records    Records
 
 	Roster       *membership.Roster // nil on a single server
@@ -39,7 +39,7 @@ type Observation struct {
 	Devices []blobpool.DeviceUsage
 
 	// Shards is the result of a survey, which asks all nodes. Without it a verdict says whether this server is ready,
-	// but promises nothing.
+	// but not how many failures the cluster tolerates.
 	Shards []replicated.ShardHealth
 	Blobs  *Blobs // nil unless the replicas of blobs were counted since the last change or failure
 }
@@ -87,19 +87,19 @@ type Report struct {
 	Unrepairable    int64 `json:"unrepairable,omitempty"` // damaged replicas without a good one
 }
 
-// Outdated is the Report.Failure of a node that works, but whose vote does not count yet. Nodes of the first version
-// send the same text.
+// Outdated is the Report.Failure of a node that works, but whose Raft vote does not count yet. Nodes at cluster version
+// 1 send the same text.
 const Outdated = "started from an older copy of its directory; it does not vote until it has caught up"
 
 // Blobs is the result of the replicator's last pass.
 type Blobs struct {
 	Pending int64 // replicas that are missing or misplaced
 	Short   int64 // blobs that lack a replica or a fragment
-	Fewest  int   // failure domains whose loss takes the least redundant blob; 0 if an older release has counted
+	Fewest  int   // failure domains that must fail to lose the least redundant blob; 0 if an older release counted
 }
 
-// Tolerates returns the number of failure domains whose loss every blob survives, given that number for blobs that are
-// where the ring wants them.
+// Tolerates returns how many failure domains can be lost without losing any blob. placed is that number for correctly
+// placed blobs.
 func (b *Blobs) Tolerates(placed int) int {
 	if b.Pending > 0 || b.Short > 0 {
 		return min(placed, b.Fewest-1)
@@ -131,7 +131,7 @@ const (
 	KindIndex       Kind = "index"        // a node cannot use the external index
 	KindRequests    Kind = "requests"     // requests fail or hang with an internal error
 	KindJob         Kind = "job"          // background work keeps failing
-	KindQueue       Kind = "queue"        // the oldest entry of a queue ages
+	KindQueue       Kind = "queue"        // a queue's oldest entry is overdue
 	KindInstance    Kind = "instance"     // an instance is harmed by its host or its volumes
 	KindOther       Kind = "other"        // see Process.Warnings
 )
@@ -167,7 +167,7 @@ type Verdict struct {
 	// Tolerates is how many more nodes can fail, in the worst case, while all data stays readable and writable.
 	Tolerates int
 	Summary   string            // one or two sentences for the operator
-	Nodes     map[string]string // keyed by id, in a few words, why a node cannot be relied on; only for such nodes
+	Nodes     map[string]string // a short reason for each unreliable node, by ID
 	Exposed   int               // partitions whose replicas the ring puts on one node
 }
 
@@ -228,7 +228,7 @@ func Assess(o Observation) Verdict {
 type assessment struct {
 	Observation
 	Verdict
-	noMajority bool // so no command can change the cluster
+	noMajority bool // a shard has lost its majority, so cluster changes are impossible
 }
 
 func (a *assessment) add(kind Kind, fix, format string, args ...any) {

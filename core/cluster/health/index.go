@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/index"
 )
 
-// indexes reports the nodes that cannot use the external index, and a move that is not finished.
+// indexes reports the nodes that cannot use the external object index database, and any unfinished index migration.
 //
 // Only a node with a wrong setting is unready. An outage of the database, or of one of its shards, would otherwise take
 // all nodes out of a load balancer, and with them EC2, IAM and the buckets of the other shards.

@@ -42,7 +42,8 @@ func (r replicas) progress() string {
 	return text
 }
 
-// askedForReports is false for a server that is starting, which asks only for the replicas.
+// askedForReports reports whether the other nodes were asked for health reports. A starting server surveys only the
+// shard replicas.
 func (a *assessment) askedForReports() bool { return a.Surveyed && a.Reports != nil }
 
 // unreachable reports whether another node has not responded in any way.
@@ -66,7 +67,8 @@ func (a *assessment) stopped(shard replicated.ShardHealth) bool {
 	return len(responding) <= len(voters)/2
 }
 
-// majority reports that shards cannot be used. That comes before the problems of nodes, whose remedies need a majority.
+// majority reports shards that have lost their Raft majority. These are listed before node problems, whose remedies
+// need a majority.
 func (a *assessment) majority() {
 	const fix = "start the nodes that do not respond, with --cluster-peers if they have new addresses; if they are " +
 		"permanently lost, see aureole cluster recover --help"
@@ -189,13 +191,13 @@ func (a *assessment) unsoundStores() int {
 	return len(slices.DeleteFunc(a.Roster.Storing(), func(m membership.NodeInfo) bool { return a.sound(m.ID) }))
 }
 
-// shards returns the number of further nodes without which every shard keeps a majority. Votes move by themselves, so
-// the number must hold for the current voters and for the wanted voters.
+// shards returns how many more nodes can fail while every shard keeps a Raft majority. Voters are reassigned
+// automatically, so the number must hold for both the current and the desired voters.
 func (a *assessment) shards() (spare int) {
 	spare = math.MaxInt
 	electing := 0
 	for i, shard := range a.Shards {
-		if shard.Tolerates() < 0 && !a.stopped(shard) { // no reason to think of giving up nodes
+		if shard.Tolerates() < 0 && !a.stopped(shard) { // a majority responds, so an election should resolve this
 			electing++
 		}
 		spare = min(spare, shard.Tolerates())
@@ -211,7 +213,7 @@ func (a *assessment) shards() (spare int) {
 	return spare
 }
 
-// Voters returns the ids of the nodes that vote for a shard.
+// Voters returns the node IDs of a shard's Raft voters.
 func Voters(shard replicated.ShardHealth) (ids []string) {
 	for _, r := range shard.Replicas {
 		if r.Voter {
@@ -221,7 +223,7 @@ func Voters(shard replicated.ShardHealth) (ids []string) {
 	return ids
 }
 
-// PendingVotes returns the number of votes that are still to be added or removed.
+// PendingVotes returns the number of Raft voters that are still to be added or removed.
 func PendingVotes(roster *membership.Roster, shards []replicated.ShardHealth) (n int) {
 	for i, shard := range shards {
 		n += Differences(Voters(shard), roster.Voters(kv.Shard(i)))

@@ -5,8 +5,8 @@ import "encoding/json"
 // site is the URL of the published documentation. The linker sets it for a release; see packaging/build.sh.
 var site string
 
-// Page describes where problems of the kind are explained: by a URL in a release, and otherwise by a path in the
-// source.
+// Page returns the documentation page for this kind of problem: a URL in a release build, and otherwise a path in the
+// source tree.
 func (k Kind) Page() string {
 	if site == "" {
 		return "docs/problems/" + string(k) + ".md"
@@ -14,7 +14,8 @@ func (k Kind) Page() string {
 	return site + "/docs/problems/" + string(k) + ".html"
 }
 
-// MarshalJSON adds the page of the problem. The page is no field, so that no other node can choose the link.
+// MarshalJSON adds a link to the problem's documentation page. The link is computed rather than stored in a field, so
+// that another node cannot supply it.
 func (p Problem) MarshalJSON() ([]byte, error) {
 	type fields Problem
 	return json.Marshal(struct {

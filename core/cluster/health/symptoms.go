@@ -29,9 +29,9 @@ const (
 	Suspended    Sign = "suspended"
 )
 
-// Symptom is a failure that a node has observed, whether or not a check knows why. No text of a symptom comes from a
-// client. A symptom never makes a node unready: the other nodes would often show the same, and most requests may
-// succeed.
+// Symptom is a failure that a node has observed, whether or not a health check has found its cause. No text of a
+// symptom comes from a client. A symptom never makes a node unready: the other nodes would often show the same, and
+// most requests may succeed.
 type Symptom struct {
 	Sign    Sign   `json:"sign"`
 	Subject string `json:"subject,omitempty"` // names of operations, or the name of a job
@@ -91,7 +91,8 @@ func CauseOf(err error) Cause {
 	return map[errs.Kind]Cause{errs.NoSpace: "space", errs.Corrupt: "damage"}[errs.KindOf(err)]
 }
 
-// symptoms comes after the checks, whose problems are the likely causes.
+// symptoms reports each node's symptoms. It runs after the other checks, because the problems that they find are the
+// likely causes.
 func (a *assessment) symptoms() {
 	first := ""
 	if len(a.Problems) > 0 {

@@ -19,13 +19,13 @@ import (
 type Secret struct{ key, iv [aes.BlockSize]byte }
 
 // CloudSecret decrypts the secret with the key of the cloud's certificate. With another key the result is random, and
-// reading the bundle fails with [ErrContent]. A server must use this method, which tells nothing about the ciphertext.
+// reading the bundle fails with [ErrContent]. A server must use this method, which is not a padding oracle.
 func (m *Manifest) CloudSecret(key *rsa.PrivateKey) Secret {
 	return Secret{m.CloudKey.decrypt(key), m.CloudIV.decrypt(key)}
 }
 
-// FindSecret decrypts the secret with one of the keys, which may be the cloud's or the maker's. The error tells whether
-// the padding is valid, so only the owner of the keys may see the error.
+// FindSecret decrypts the secret with one of the keys, which may be the cloud's or the bundle creator's. The error
+// tells whether the padding is valid, so only the owner of the keys may see the error.
 func (m *Manifest) FindSecret(keys []*rsa.PrivateKey) (Secret, error) {
 	for _, key := range keys {
 		for _, pair := range [][2]Value{{m.CloudKey, m.CloudIV}, {m.UserKey, m.UserIV}} {

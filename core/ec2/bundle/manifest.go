@@ -45,7 +45,7 @@ const (
 	maxDepth    = 8 // maximum XML nesting depth
 )
 
-// Error is a fault of a bundle, as opposed to a failure to read the bundle. Its text may be shown to the sender.
+// Error describes an invalid bundle, as opposed to an I/O error. Its text may be shown to the sender.
 type Error string
 
 // Error returns the text.

@@ -55,7 +55,7 @@ func (r *reader) Read(p []byte) (n int, err error) {
 	return n, r.err
 }
 
-// begin reports whether the archive begins with the image.
+// begin starts unpacking the archive, and reports whether its first entry is a file of the image's size.
 func (r *reader) begin() bool {
 	z, err := gzip.NewReader(r.plain)
 	if err != nil {
@@ -90,7 +90,7 @@ func (v Value) matches(sum hash.Hash) bool {
 	return strings.EqualFold(strings.TrimSpace(v.Hex), hex.EncodeToString(sum.Sum(nil)))
 }
 
-// parts joins the parts and checks their digests. It repeats its first error.
+// parts is a reader that concatenates a bundle's parts and verifies their digests. Its first error is sticky.
 type parts struct {
 	list []Part // the open part and the later ones
 	left int64  // bytes
@@ -161,7 +161,7 @@ const Cmdline = "root=/dev/vda1 ro console=ttyS0 no_timer_check"
 func AsDisk(image io.Reader, size int64) io.Reader {
 	const sector, start, btrfsMagic = 512, 1 << 20, 0x10040
 	r := bufio.NewReaderSize(image, btrfsMagic+8)
-	head, _ := r.Peek(r.Size()) // the readers of this package repeat an error
+	head, _ := r.Peek(r.Size()) // errors are sticky, so a later Read reports them
 	has := func(at int, magic string) bool { return bytes.HasPrefix(head[min(at, len(head)):], []byte(magic)) }
 	if has(510, "\x55\xaa") || !has(1080, "\x53\xef") && !has(0, "XFSB") && !has(btrfsMagic, "_BHRfS_M") {
 		return r

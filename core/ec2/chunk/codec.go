@@ -15,7 +15,8 @@ const Size = 512 << 10
 // Hash identifies the content of a block under a Key. The zero value means a block of zeros.
 type Hash [sha256.Size]byte
 
-// Key describes which maps share chunks, and whether these are encrypted. Keys can be compared.
+// Key is a deduplication scope: block maps with the same Key share chunks. It also determines whether the chunks are
+// encrypted. Keys are comparable.
 type Key struct {
 	secret    [32]byte
 	encrypted bool

@@ -13,7 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Read returns a block of a sealed map.
+// Read returns a block of a sealed map, which is a snapshot's immutable block list. If the block's chunk is corrupt,
+// Read records that for later repair.
 func (s *Store) Read(ctx context.Context, id string, k Key, index int64) ([]byte, error) {
 	if s.remote != nil {
 		return s.readRemote(ctx, id, k, index)

@@ -5,13 +5,13 @@ import (
 	"iter"
 )
 
-// Reader reads a sealed map as a disk. It is not safe for concurrent use.
+// Reader reads a sealed map (a snapshot's immutable block list) as a disk. It is not safe for concurrent use.
 type Reader struct {
 	store  *Store
 	id     string
 	key    Key
 	size   int64
-	recent [8]Block // by index; small reads tend to be close to one another
+	recent [8]Block // cache, direct-mapped by block index; small reads tend to be close together
 }
 
 // NewReader returns a Reader for a disk of size bytes.
@@ -45,8 +45,8 @@ func (r *Reader) Blocks(ctx context.Context, from int64) iter.Seq2[int64, error]
 	return r.store.nonZero(ctx, r.id, from)
 }
 
-// Extent returns how many bytes from an offset on, at most limit, are all in blocks with data or all in blocks of
-// zeros.
+// Extent returns the length, up to limit, of the run of data blocks or zero blocks that starts at offset. data reports
+// which kind it is.
 func (r *Reader) Extent(ctx context.Context, offset, limit int64) (length int64, data bool, err error) {
 	length = limit
 	next := offset / Size

@@ -31,12 +31,13 @@ func (s *Store) Stored(ctx context.Context, id string, index int64) (Hash, []byt
 	}
 	body, err := s.download(ctx, object)
 	if kind := errs.KindOf(err); kind == errs.NotFound || kind == errs.Corrupt {
-		return h, nil, nil // which fails to decode
+		return h, nil, nil // the empty chunk fails to decode, so readRemote falls back to Read
 	}
 	return h, body, err
 }
 
-// readRemote decodes a block itself. So the other node has little work, and needs the key only to record damage.
+// readRemote fetches a raw chunk and decodes it locally, to offload the other node. If decoding fails it calls the
+// remote Read, which records the corruption.
 func (s *Store) readRemote(ctx context.Context, id string, k Key, index int64) ([]byte, error) {
 	h, body, err := s.remote.Stored(ctx, id, index)
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"math"
 )
 
-// verify reads the existing chunks that hold some of the content. It returns the objects of the damaged chunks.
+// verify reads back the chunks that already exist for the hashes in content. It returns the object names of the corrupt
+// ones.
 func (s *Store) verify(ctx context.Context, k Key, content map[Hash][]byte) (map[Hash]string, error) {
 	objects := map[Hash]string{}
 	err := s.view(ctx, func(t *tx) {
@@ -79,7 +80,7 @@ func (s *Store) Damaged(ctx context.Context, id string) (indexes []int64, _ erro
 	return indexes, nil
 }
 
-// Repair writes the Damaged blocks of an open map again. disk has the content of the map.
+// Repair rewrites an open map's Damaged blocks from disk, which must hold the map's content.
 func (s *Store) Repair(ctx context.Context, id string, k Key, disk io.ReaderAt) error {
 	indexes, err := s.Damaged(ctx, id)
 	if err != nil {

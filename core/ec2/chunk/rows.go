@@ -37,7 +37,7 @@ func Declaration() table.Declaration {
 	}
 }
 
-// The states of a map.
+// The states of a map, which lists the chunks of one snapshot. An open map is writable, and a sealed map is immutable.
 const (
 	open     = "open"
 	sealed   = "sealed"
@@ -56,8 +56,8 @@ func mapRow(id string, n int64) string {
 }
 func pageNumber(row string) int64 { return int64(binary.BigEndian.Uint64([]byte(row[len(row)-8:]))) }
 
-// tx reads rows from a view, and its own writes. It commits only if no row that it has read has changed. After an error
-// it reads nothing, and the error is the result of the transaction.
+// tx is an optimistic transaction that sees its own writes. It commits only if no row that it read has changed. The
+// first error is sticky: later reads return nothing, and the transaction fails with that error.
 type tx struct {
 	v       kv.View
 	b       *kv.Batch
@@ -105,7 +105,7 @@ func (t *tx) require(id, state string) {
 	}
 }
 
-// counted returns the value of a row with a reference count.
+// counted encodes a row value as a reference count followed by rest.
 func counted(n int64, rest string) string { return string(kv.EncodeCounter(n)) + rest }
 
 // count adds delta to the reference count of a row, and deletes the row at zero. It returns the new count and the rest
@@ -147,7 +147,7 @@ func (t *tx) object(h Hash) string {
 	return value[min(len(value), kv.CounterLen):]
 }
 
-// noMap is the value of a row of garbage that is not being uploaded.
+// noMap is the value of a garbage row with no upload in progress. During an upload, the value is the map's ID.
 const noMap = "/"
 
 // A page is stored as a list of entries. Each has the position of a block in the page, as one byte, and the block's

@@ -42,7 +42,8 @@ const (
 	pagesAtOnce = 16
 )
 
-// Store holds maps and their chunks. It is safe for concurrent use. Ids of maps contain no slash.
+// Store holds snapshot data as deduplicated chunks, and the maps that list each snapshot's chunks. It is safe for
+// concurrent use. Ids of maps contain no slash.
 type Store struct {
 	kv      kv.Store
 	objects Objects
@@ -138,7 +139,7 @@ func (s *Store) Delete(ctx context.Context, id string) error {
 				// in the second case, another caller has deleted the map and created it again
 				return
 			}
-			if state != deleting { // in a commit of its own, after which no page is added
+			if state != deleting { // commit the state first, so that no more pages can be added
 				t.set(rowHead+id, deleting)
 				return
 			}
@@ -186,7 +187,7 @@ func (s *Store) Collect(ctx context.Context) error {
 			rows, claimed = t.list(rowGarbage, from, rowsAtOnce), map[string]string{}
 			for _, row := range rows {
 				if t.get(rowHead+t.get(row)) != open {
-					claimed[row] = noMap + rand.Text() // no write can take the object from here on
+					claimed[row] = noMap + rand.Text() // from now on, no write can link the object
 					t.set(row, claimed[row])
 				}
 			}
@@ -204,7 +205,7 @@ func (s *Store) Collect(ctx context.Context) error {
 		}
 		err = s.update(ctx, func(t *tx) {
 			for row, claim := range claimed {
-				if t.get(row) == claim { // otherwise an upload has ended since, and the object may be there again
+				if t.get(row) == claim { // otherwise a concurrent upload may have recreated the object
 					t.set(row, "")
 				}
 			}

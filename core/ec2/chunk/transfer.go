@@ -8,10 +8,11 @@ import (
 	"iter"
 )
 
-// The methods of this file fill an open map with blocks from another store. Each block is set once, to its final
-// content. So the map itself says how far an interrupted transfer has come, and two writers cannot disturb each other.
+// This file fills an open map (a snapshot's writable block list) with blocks from another Store. Each block is set
+// once, to its final content. So the map itself records the progress of an interrupted transfer, and concurrent writers
+// cannot conflict.
 
-// byPage divides ascending indexes by the numbers of their pages.
+// byPage groups ascending block indexes by page number.
 func byPage(indexes []int64) iter.Seq2[int64, []int64] {
 	return func(yield func(int64, []int64) bool) {
 		for rest := indexes; len(rest) > 0; {
@@ -83,7 +84,7 @@ var ErrMalformed = errors.New("chunk: malformed block")
 
 const lengthSize = 4
 
-// Pack returns a block as it travels: a length and a zstd frame.
+// Pack encodes a block for transfer, as a length followed by a zstd frame.
 func (s *Store) Pack(block []byte) []byte {
 	packed := s.encoder.EncodeAll(block, make([]byte, lengthSize, MaxPacked))
 	binary.BigEndian.PutUint32(packed, uint32(len(packed)-lengthSize))

@@ -17,8 +17,9 @@ type Source struct {
 }
 
 // Upload creates the open map id and writes the blocks of a disk to it. parent, which may be empty, is the map of an
-// earlier state of the same disk. If that map still exists, open is told that the blocks changed since then are enough.
-// A nil open stands for a disk of zeros. Upload can be repeated after an error, and then stores only what is missing.
+// earlier state of the same disk. If that map still exists, open is called with changedOnly set, and needs to list only
+// the blocks changed since then. A nil open stands for a disk of zeros. Upload can be repeated after an error, and then
+// stores only what is missing.
 func (s *Store) Upload(ctx context.Context, id, parent string, k Key, progress func(percent int) error,
 	open func(changedOnly bool) (Source, error),
 ) error {

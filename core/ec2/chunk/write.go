@@ -30,8 +30,8 @@ var errReleased = errors.New("chunk: released during a write")
 // maxUploads limits how many times Write uploads its blocks if their chunks are released meanwhile.
 const maxUploads = 64
 
-// Write sets blocks of an open map atomically. It uploads the blocks whose content is not stored yet or is damaged,
-// which repairs all maps with that content.
+// Write sets blocks of an open map (a snapshot's writable block list) atomically. It uploads the blocks whose content
+// is not stored yet or is damaged, which repairs all maps with that content.
 func (s *Store) Write(ctx context.Context, id string, k Key, blocks ...Block) (err error) {
 	if s.remote != nil {
 		return s.remote.Write(ctx, id, blocks)

@@ -37,7 +37,8 @@ func (s *Service) instancesWhere(
 	return ids, err
 }
 
-// changeWhere applies move to the instances that match, in commits of size instances. done indicates that none matches.
+// changeWhere applies move to the instances that match, in commits of size instances. done is true if no instance
+// matched.
 func (s *Service) changeWhere(
 	ctx context.Context, account string, size int, match func(*records.Instance) bool,
 	move func(*records.Tx, *records.Instance) (changed bool, err error),

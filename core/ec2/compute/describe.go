@@ -77,8 +77,8 @@ func (s *Service) EachOf(
 	return controlstore.Failed("compute.EachOf", err)
 }
 
-// listed is like DecodeInstance, but first waits until the network in memory has the commit that wrote the row.
-// Otherwise a stopped instance could show its public address.
+// listed decodes an instance row, after waiting for the in-memory network state to catch up with the row's revision.
+// Otherwise a stopped instance could still show its public address.
 func (s *Service) listed(ctx context.Context, key, value []byte, rev kv.Index) (*records.Instance, error) {
 	if err := s.store.Network().Await(ctx, rev); err != nil {
 		return nil, err

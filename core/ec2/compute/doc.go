@@ -1,4 +1,4 @@
-// Package compute handles the requests of owners about instances, volumes and placement groups.
+// Package compute handles tenants' requests for instances, volumes and placement groups.
 //
 // # Guarantees
 //

@@ -23,7 +23,7 @@ func (s *Service) Hibernate(ctx context.Context, account string, ids []string) (
 				"The instance '%s' is not ready to hibernate yet: its devices are changing.", i.ID).On(i.ID)
 		}
 		root, _, err := records.GetVolume(tx.View, account, i.Disks[0].Volume)
-		if err != nil || !root.Key.Encrypted() { // it may have been replaced since the launch
+		if err != nil || !root.Key.Encrypted() { // the root volume may have been replaced since the launch
 			return false, cmp.Or(err, errNotEncrypted())
 		}
 		i.Hibernated, i.Reason = true, records.NewReason(records.ReasonHibernate, "User initiated hibernate")

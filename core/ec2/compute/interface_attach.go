@@ -82,7 +82,7 @@ func (s *Service) DetachInterface(ctx context.Context, account, attachment strin
 			"The network interface at device index 0 and networkCard index 0 cannot be detached.").On(nic.ID)
 	}
 	return s.changeInterfaces(ctx, account, nic.Attachment.Instance, func(tx *records.Tx, i *records.Instance) error {
-		// the attachment was just removed
+		// Check again, in case the attachment was removed concurrently.
 		if _, err := s.store.Network().InterfaceOfAttachment(account, attachment); err != nil {
 			return err
 		}

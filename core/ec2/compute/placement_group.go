@@ -27,7 +27,7 @@ func (s *Service) CreatePlacementGroup(
 		return r < ' ' || r > '~'
 	}):
 		return nil, records.InvalidValuef("The name of a placement group must have 1 to 255 ASCII characters.")
-	case isID && kind == ids.PlacementGroup: // a policy would take it for the other group
+	case isID && kind == ids.PlacementGroup: // an IAM policy could mistake the name for another group's ID
 		return nil, records.InvalidValuef("The name of a placement group must not have the form of an ID.")
 	case g.Strategy == "partition" && (g.Partitions < 1 || g.Partitions > maxPartitions):
 		return nil, records.InvalidValuef("The partition count must be between 1 and %d.", maxPartitions)

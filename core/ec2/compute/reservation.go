@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// maxSlots is the size of the largest capacity reservation. One commit changes all its instances when it ends.
+	// maxSlots is the maximum size of a capacity reservation; a slot is the capacity for one instance. When a
+	// reservation ends, all its instances must be updated in one commit.
 	maxSlots = 100
 	// settleInterval is the time between two calls of SettleReservations.
 	settleInterval = 15 * time.Second
@@ -124,7 +125,7 @@ func endReservation(tx *records.Tx, r *records.CapacityReservation, state string
 	return setFreeSlots(tx, r, 0)
 }
 
-// setReservedBy changes at most limit instances that match, and returns their number.
+// setReservedBy assigns up to limit matching instances to the capacity reservation id, and returns how many it changed.
 func setReservedBy(tx *records.Tx, id string, limit int, match func(*records.Instance) bool) (n int, err error) {
 	err = records.Scan(tx.View, records.InstancePrefix+tx.Account, func(_ []byte, i *records.Instance) error {
 		if n == limit || !match(i) {
@@ -154,7 +155,8 @@ func setFreeSlots(tx *records.Tx, r *records.CapacityReservation, want int) erro
 	return tx.PutReservation(r)
 }
 
-// Reservations returns the capacity reservations of an account, without the free slots on hosts that are not open.
+// Reservations returns the capacity reservations of an account, without the free slots on hosts that do not accept
+// instances.
 func (s *Service) Reservations(ctx context.Context, account string) (all []*records.CapacityReservation, err error) {
 	err = s.store.View(ctx, func(v kv.View) (err error) {
 		all, err = s.store.Begin(v, new(kv.Batch), account).Reservations()

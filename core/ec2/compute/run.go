@@ -198,7 +198,8 @@ func (s *Service) run(
 			return nil, err
 		}
 		if err := placement.PickHost(tx, &i, diskGiB); err != nil {
-			if n >= in.Min && i.ReservedBy == "" { // otherwise the commit would lose a slot
+			// Settle for fewer, unless that would leak a capacity reservation slot.
+			if n >= in.Min && i.ReservedBy == "" {
 				break
 			}
 			return nil, err

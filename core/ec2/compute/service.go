@@ -44,7 +44,7 @@ type Service struct {
 
 // Open returns a Service. The error is kv.ErrOlderVersion for records that this binary cannot use.
 func Open(ctx context.Context, c Config) (*Service, error) {
-	if !c.Records.HasShare() { // a host relies on the storage nodes
+	if !c.Records.HasShare() { // compute-only hosts leave indexing to the storage nodes
 		if err := c.Records.IndexOnce(ctx); err != nil {
 			return nil, err
 		}

@@ -38,7 +38,7 @@ func (s *Service) SetDefaultKey(ctx context.Context, who iam.Principal, name str
 	return arn, s.ChangeSettings(ctx, who.AccountID, func(all *records.Settings) { all.Key = arn })
 }
 
-// KeyPolicyName is PolicyName of package volumekey.
+// KeyPolicyName calls [volumekey.Service.PolicyName].
 func (s *Service) KeyPolicyName(ctx context.Context, account, name string) (string, error) {
 	return s.keys.PolicyName(ctx, account, name)
 }

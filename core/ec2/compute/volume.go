@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// changeVolume changes a volume for its owner.
+// changeVolume applies f to one of an account's volumes in a transaction.
 func (s *Service) changeVolume(
 	ctx context.Context, op, account, id string, f func(*records.Tx, *records.Volume) error,
 ) (d *records.Volume, err error) {
@@ -67,7 +67,7 @@ func (s *Service) EachVolume(
 	})
 }
 
-// attachedDisk returns the disk as which an instance has a volume, or nil.
+// attachedDisk returns the instance's attachment record for volume d, or nil.
 func (s *Service) attachedDisk(v kv.View, d *records.Volume, instance string) (*records.Disk, error) {
 	row := records.InstanceRow(d.Account, instance)
 	value, err := v.Get(row)
@@ -86,7 +86,7 @@ func (s *Service) attachedDisk(v kv.View, d *records.Volume, instance string) (*
 	return nil, nil
 }
 
-// Volumes returns those volumes of an account that have the given ids, or all without ids, from one snapshot.
+// Volumes returns an account's volumes with the given IDs, or all of them if no ID is given, from one consistent view.
 func (s *Service) Volumes(ctx context.Context, account string, ids ...string) (all []VolumeDescription, err error) {
 	sel := records.Selection{Account: account, IDs: slices.Sorted(slices.Values(ids))}
 	err = s.EachVolume(ctx, sel, func(d *VolumeDescription, _ tags.Set) bool {

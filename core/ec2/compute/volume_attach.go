@@ -65,7 +65,8 @@ func checkAttach(i *records.Instance, d *records.Volume, device string) error {
 		return errs.New(errs.Conflict, records.WrongState, "Instance '%s' is not 'running'.", i.ID).On(i.ID)
 	case d.Instance != "" && !d.MultiAttach, d.AttachedTo(i.ID):
 		return errs.New(errs.Conflict, records.VolumeInUse, "%s is already attached to an instance", d.ID).On(d.ID)
-	case !d.Usable(), d.Unfrozen() != nil && d.Unfrozen().WhenOff: // the latter: its instance has just ended
+	case !d.Usable(), d.Unfrozen() != nil && d.Unfrozen().WhenOff:
+		// WhenOff: a snapshot is still waiting, and the volume's instance has just ended.
 		return errs.New(errs.Conflict, records.WrongState, "%s is not 'available'.", d.ID).On(d.ID)
 	case d.MultiAttach && len(d.PendingSnapshots) > 0:
 		return errs.New(errs.Conflict, records.WrongState,

@@ -164,7 +164,8 @@ func requestOf(m records.Mapping) DiskRequest {
 		Throughput: named(m.Throughput), Delete: &m.Delete, Encryption: volumekey.Encryption{On: m.Encrypted}}
 }
 
-// Mapping validates a request and returns it as the mapping of an image, whose content is encrypted or not.
+// Mapping validates r and converts it to an image's block device mapping. encrypted says whether the image's data is
+// encrypted.
 func (r *DiskRequest) Mapping(encrypted bool) (records.Mapping, error) {
 	if r.Rate != nil {
 		return records.Mapping{}, records.InvalidMappingf("An image cannot have a VolumeInitializationRate.")
@@ -182,7 +183,8 @@ func (r *DiskRequest) Mapping(encrypted bool) (records.Mapping, error) {
 	return m, r.check()
 }
 
-// MappingOf returns the size, the type and the limits that were asked for.
+// MappingOf returns a block device mapping with the volume's size and type, and any explicitly requested IOPS and
+// throughput.
 func MappingOf(d *records.Volume) records.Mapping {
 	m := records.Mapping{SizeGiB: d.SizeGiB, Type: d.Type}
 	if d.LimitIOPS {
@@ -201,7 +203,7 @@ func MappingOf(d *records.Volume) records.Mapping {
 	return m
 }
 
-// CheckRoot returns an error if no instance boots from such a volume.
+// CheckRoot returns an error if the volume type cannot be used for a root volume.
 func (r *DiskRequest) CheckRoot() error {
 	// EC2 complains of iops even if the request has none, see aws/aws-sdk#542
 	if t, _ := typeOfVolume(r.Type); t.noRoot {

@@ -106,7 +106,7 @@ func ResolveDisk(tx *records.Tx, r *DiskRequest, img *records.Image, tooSmall er
 	return r.check()
 }
 
-// newVolume returns the volume for a request that was resolved.
+// newVolume builds the volume record for a request that has passed ResolveDisk.
 func (s *Service) newVolume(
 	ctx context.Context, tx *records.Tx, who iam.Principal, r *DiskRequest,
 ) (d *records.Volume, err error) {

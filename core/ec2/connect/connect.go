@@ -44,7 +44,7 @@ const (
 	TooManyKeys     errs.Reason = "TooManyKeys"
 )
 
-// Guest is one run of an instance. It is also a message between nodes.
+// Guest identifies one boot of an instance on one host. It is also sent between nodes.
 type Guest struct {
 	Account, Instance, Host string
 	Boot                    uint32

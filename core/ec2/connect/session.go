@@ -131,7 +131,7 @@ func (s *Session) watch(ctx context.Context, ended <-chan Reason) Reason {
 			if reason == ClientClosed {
 				return reason
 			}
-			return cmp.Or(s.check(ctx), reason) // the records may know why
+			return cmp.Or(s.check(ctx), reason) // prefer a more specific reason, such as a stopped instance
 		case now := <-tick:
 			if n := s.toGuest.Load() + s.fromGuest.Load(); n != bytes {
 				bytes, active = n, now
@@ -145,8 +145,8 @@ func (s *Session) watch(ctx context.Context, ended <-chan Reason) Reason {
 	}
 }
 
-// check returns why the records end the session, or "". A session outlasts a store that cannot be read, because that is
-// when an operator needs it.
+// check returns a reason to end the session if the instance has stopped or moved, or permission was revoked. Otherwise
+// it returns "". A session survives metadata store failures, because that is when an operator needs it.
 func (s *Session) check(ctx context.Context) Reason {
 	ctx, cancel := context.WithTimeout(ctx, checkEvery)
 	defer cancel()

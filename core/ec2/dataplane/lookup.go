@@ -7,10 +7,10 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// Within reports whether an address is in a block of a subnet.
+// Within reports whether a is in the subnet's IPv4 or IPv6 CIDR block.
 func Within(s *netfw.Subnet, a netip.Addr) bool { return s.CIDR.Contains(a) || s.IPv6.Contains(a) }
 
-// Block returns the block of a network that contains an address, or the zero value.
+// Block returns the CIDR block that contains a, or the zero value.
 func Block(blocks []netip.Prefix, a netip.Addr) netip.Prefix {
 	if k := slices.IndexFunc(blocks, func(p netip.Prefix) bool { return p.Contains(a) }); k >= 0 {
 		return blocks[k]

@@ -18,8 +18,9 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// Plan is a network for netfw, and the records that it was made from. Its subnets, interfaces, peerings, groups, rules
-// and routes have the positions that they have in Desired, and ACL entries keep their order.
+// Plan is a VPC's configuration for netfw (the host's network data plane), together with the records it was translated
+// from. Subnets, interfaces, peerings, groups, rules and routes have the same indexes in Network as in Desired, and ACL
+// entries keep their order.
 type Plan struct {
 	Desired network.DesiredVPC // without Remote
 	Network netfw.Network
@@ -42,11 +43,11 @@ func (p *Plan) hasRemote(all []network.Remote) bool {
 	return same
 }
 
-// natGroup is the group of NAT gateways, and of network load balancers without security groups. It allows everything,
-// and follows the groups of the VPC.
+// natGroup is the implicit security group of NAT gateways, and of network load balancers without security groups. It
+// allows everything, and is listed after the VPC's own groups.
 const natGroup = "nat-gateways"
 
-// Translate converts the desired network of a VPC. For unchanged records it uses the results in old again, which may be
+// Translate converts the desired network of a VPC. For unchanged records it reuses the results in old, which may be
 // nil. Records are never changed, only replaced, so equal pointers mean equal content.
 func Translate(nets *network.Service, d *network.DesiredVPC, old *Plan) *Plan {
 	p := &Plan{Desired: *d, Network: netfw.Network{
@@ -387,7 +388,8 @@ func translateAddresses(nets *network.Service, e *network.Interface, v *network.
 		}
 		if k < len(e.Addresses) {
 			out.Public = e.Addresses[k].Public
-			if name := nets.PublicName(v, out.Public); name != out.Public.String() { // DNS has no such name
+			// Skip a name that is just the address.
+			if name := nets.PublicName(v, out.Public); name != out.Public.String() {
 				out.PublicName = name
 			}
 		}

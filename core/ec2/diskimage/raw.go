@@ -17,7 +17,7 @@ func openRaw(path string, size int64) (chunk.Source, error) {
 	}
 	return chunk.Source{Disk: file, List: func(yield func(int64, bool) bool) {
 		for n := int64(0); n*chunk.Size < size; n++ {
-			// After any other error no block is skipped.
+			// Skip holes. If SEEK_DATA fails with anything but ENXIO (no more data), read the block anyway.
 			if data, err := file.Seek(n*chunk.Size, unix.SEEK_DATA); errors.Is(err, unix.ENXIO) {
 				return
 			} else if err == nil {

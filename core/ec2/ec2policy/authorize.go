@@ -57,7 +57,7 @@ type Caller struct {
 	Action string // action of the request, such as "CreateFleet"; empty in background work
 }
 
-// Author returns the caller in the form that is stored.
+// Author returns the caller in a form that can be stored and later passed to Resume.
 func (c Caller) Author() iam.Author {
 	return iam.Author{Principal: c.Ref(), Keys: iam.RequestKeys(c.Keys)}
 }
@@ -197,7 +197,8 @@ func (a *Authorizer) AuthorizeBlocks(ctx context.Context, c Caller, imageID stri
 	return a.authorizeBlocks(ctx, c, snapshots, onlyExplicit)
 }
 
-// CheckNewBlocks returns a [Denial] if a policy denies the caller to read the blocks of a new snapshot without tags.
+// CheckNewBlocks returns a [Denial] if a policy explicitly denies the caller read access to the blocks of a new,
+// untagged snapshot.
 func (a *Authorizer) CheckNewBlocks(ctx context.Context, c Caller) error {
 	return a.authorizeBlocks(ctx, c, []Resource{{Type: "snapshot", ID: Any}}, true)
 }
@@ -217,7 +218,7 @@ func (a *Authorizer) authorizeBlocks(ctx context.Context, c Caller, snapshots []
 	return nil
 }
 
-// RecordCall records an action on an instance that a service has performed or was refused; see [iam.ServiceCall].
+// RecordCall adds to the audit log an instance action that a service performed or was denied; see [iam.ServiceCall].
 func RecordCall(ctx context.Context, c Caller, action, instance string, err error) {
 	iam.BeginServiceCall(ctx, &c.Principal, "ec2:"+action).End(map[string]any{"InstanceId": []any{instance}}, nil, err)
 }

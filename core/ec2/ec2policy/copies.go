@@ -9,7 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// AuthorizeCopy authorizes the paired region's request to copy a snapshot or an image from this region. It is a
+// AuthorizeCopy authorizes the paired region's request to copy a snapshot or an image from this region. The claim names
+// the source and the principal who requested the copy, whose current permissions apply. It is a
 // [snapshot.CopyAuthorizer].
 func (a *Authorizer) AuthorizeCopy(ctx context.Context, account string, claim *snapshot.Claim) (iam.Principal, error) {
 	action, kind, source := "CopySnapshot", ids.Snapshot, []Resource{{Type: "snapshot", ID: claim.Snapshot}}

@@ -171,7 +171,7 @@ func (a *Authorizer) describeImage(ctx context.Context, account, id string, k Ke
 		return err
 	}
 	k.Set("owner", img.OwnerID())
-	k.Set("owner", img.Alias, img.OwnerID()) // if it has an alias
+	k.Set("owner", img.Alias, img.OwnerID()) // overwrites the owner only if the image has an alias
 	k.Set("public", strconv.FormatBool(img.Public))
 	k.Set("imageid", img.ID)
 	k.Set("imagetype", "machine")
@@ -216,7 +216,7 @@ func (a *Authorizer) describeSnapshot(ctx context.Context, account, id string, k
 	return nil
 }
 
-// AddVPC adds the keys of a resource in a VPC, unless vpc is empty.
+// AddVPC adds the condition keys that identify a resource's VPC, unless vpc is empty.
 func (a *Authorizer) AddVPC(k Keys, account, vpc string) {
 	if vpc != "" {
 		k.Set("vpc", a.ARN(account, "vpc", vpc))

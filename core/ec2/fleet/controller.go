@@ -20,9 +20,9 @@ import (
 const (
 	// retention is how long a fleet is shown after it has ended and its last instance is terminated.
 	retention = time.Hour
-	// shortLife is the age below which an instance that ends by itself counts as a failed launch.
+	// shortLife is the age below which an instance that shuts down unexpectedly counts as a failed launch.
 	shortLife = time.Minute
-	// An instance is unhealthy when a status check has failed for unhealthyAfter. Fleets look every healthInterval.
+	// An instance is unhealthy when a status check has failed for unhealthyAfter. Fleets check every healthInterval.
 	unhealthyAfter = 2 * time.Minute
 	healthInterval = 30 * time.Second
 )
@@ -47,13 +47,13 @@ func (s *Service) listKeys(ctx context.Context, add func(string)) error {
 	})
 }
 
-// changedKeys adds the fleets that a commit has written, and those whose instances it has written.
+// changedKeys enqueues each fleet whose row or instances a commit has written.
 func changedKeys(commit kv.Event, add func(string)) {
 	for _, put := range commit.Puts {
 		if key, ok := bytes.CutPrefix(put.Key, []byte(rowPrefix)); ok {
 			add(string(key))
 		}
-		// Most instances have neither of the two fields, and need no decoding.
+		// Skip decoding unless the record may contain the field Fleet ("fl") or SpotRequest ("sr"). Most have neither.
 		if !bytes.HasPrefix(put.Key, []byte(records.InstancePrefix)) ||
 			!bytes.Contains(put.Value, []byte("fl")) && !bytes.Contains(put.Value, []byte("sr")) {
 			continue
@@ -63,7 +63,7 @@ func changedKeys(commit kv.Event, add func(string)) {
 			continue
 		}
 		for _, id := range []string{i.Fleet, i.SpotRequest} {
-			if _, ok := ids.KindOf(id); ok { // not for the members of Auto Scaling groups
+			if _, ok := ids.KindOf(id); ok { // skip instances owned by Auto Scaling groups
 				add(i.Account + id)
 			}
 		}
@@ -75,7 +75,7 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 	account, id := key[:records.AccountIDLength], key[records.AccountIDLength:]
 	var f *Fleet
 	var doubtful, suspended bool
-	reserved := kv.WithReserve(ctx, kv.ReserveHalf) // the review terminates instances, also on a full disk
+	reserved := kv.WithReserve(ctx, kv.ReserveHalf) // review must be able to terminate instances on a full disk
 	err := s.change(reserved, account, []string{id}, func(tx *records.Tx, read *Fleet) error {
 		f, doubtful = read, !tx.Clock.Passed(tx.Now)
 		suspended = f.End == "" && controller.Suspended(ctx, account, f.workName())
@@ -96,7 +96,7 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 		return controller.Result{}, s.grow(ctx, f)
 	}
 	wait := f.nextReview()
-	// The end of the fleet or of its record may be overdue, because the clock is not trusted that far.
+	// Expiration of the fleet or its record is paused during clock skew, so check again soon.
 	ends := f.End != "" && len(f.Members) == 0 || f.End == "" && !f.ValidUntil.IsZero()
 	if ends && doubtful && (wait == 0 || wait > controller.DoubtPause) {
 		wait = controller.DoubtPause
@@ -109,7 +109,7 @@ func (f *Fleet) mayAct() bool {
 	return f.End == "" && !f.reviewed.Before(f.ValidFrom) && !f.reviewed.Before(f.NotBefore)
 }
 
-// nextReview returns how long after its review a fleet has work that no commit announces, or 0 for never.
+// nextReview returns the time from the last review to the fleet's next timed event, or 0 if there is none.
 func (f *Fleet) nextReview() (wait time.Duration) {
 	times := []time.Time{f.ValidFrom, f.ValidUntil, f.NotBefore}
 	if f.End != "" {
@@ -125,7 +125,8 @@ func (f *Fleet) nextReview() (wait time.Duration) {
 	return wait
 }
 
-// review plans all changes of a fleet except launches.
+// review adds all pending changes except launches to tx: it refreshes the members, terminates unwanted ones, and
+// expires or removes the fleet.
 func (s *Service) review(ctx context.Context, tx *records.Tx, f *Fleet) error {
 	f.reviewed = tx.Now
 	if err := f.observe(tx); err != nil {
@@ -136,7 +137,8 @@ func (s *Service) review(ctx context.Context, tx *records.Tx, f *Fleet) error {
 		if len(f.Members) == 0 && !f.dirty && tx.Clock.Passed(f.Changed.Add(retention)) {
 			return remove(tx, f)
 		}
-	case f.kind() == ids.SpotRequest && !f.Maintain && len(f.Members)+len(f.Former) > 0: // it does not expire any more
+	case f.kind() == ids.SpotRequest && !f.Maintain && len(f.Members)+len(f.Former) > 0:
+		// A fulfilled one-time Spot request no longer expires.
 		if f.Fulfilled(true) == 0 {
 			f.end(Closed)
 		}
@@ -196,6 +198,7 @@ func (f *Fleet) observe(tx *records.Tx) error {
 	return nil
 }
 
+// observeMember updates a member's state and health from its instance record.
 func (f *Fleet) observeMember(tx *records.Tx, m *Member, i *records.Instance) error {
 	before := *m
 	m.Leaving, m.Stopped = i.Desired == records.Terminated, i.State == records.Stopped

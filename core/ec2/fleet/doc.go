@@ -10,7 +10,7 @@
 //     permissions that this principal has at that time and the condition keys of that request. The account's quotas
 //     apply.
 //   - After a failure, a fleet reports the cause and waits. The wait is stored, and doubles with each further failure.
-//   - The configuration, which may have user data, is sealed.
+//   - The configuration is stored encrypted, because it may contain user data.
 //
 // # Dependencies
 //

@@ -26,12 +26,12 @@ type Spec struct {
 	KeepExcess            bool      // instances beyond the target are not terminated
 	ValidFrom, ValidUntil time.Time // zero means no bound
 	TerminateOnExpiry     bool
-	// Description is the request for the front end to show. For a Spot request it uses the parameter names of
-	// RequestSpotInstances.
+	// Description holds the original request, for the API layer to return. For a Spot request it uses the parameter
+	// names of RequestSpotInstances.
 	Description launch.Parameters
 }
 
-// configuration is the sealed part of a fleet.
+// configuration is the part of a fleet that is stored encrypted.
 type configuration struct {
 	Spec
 	iam.Author
@@ -45,7 +45,7 @@ type Fleet struct {
 	ID, Account      string
 	Created, Changed time.Time
 	End              End      // empty while the fleet is active
-	Terminating      bool     // the instances were terminated at the end
+	Terminating      bool     // the instances were terminated when the fleet ended
 	Members          []Member // the instances that are not yet terminated, the oldest first
 	Former           []Member // the terminated instances of a fleet that does not replace them
 	History          []Event  // the latest events, the oldest first
@@ -105,7 +105,7 @@ func (f *Fleet) kind() ids.Kind {
 	return kind
 }
 
-// Fulfilled returns the capacity of the instances in one market that are not shutting down.
+// Fulfilled returns the capacity of the instances in one market (Spot or On-Demand) that are not shutting down.
 func (f *Fleet) Fulfilled(spot bool) (capacity float64) {
 	for _, m := range f.Members {
 		if m.isSpot() == spot && !m.Leaving {
@@ -141,7 +141,7 @@ func (f *Fleet) end(why End) {
 
 // fail reports a problem, and begins a backoff unless one is running.
 func (f *Fleet) fail(p Problem) {
-	// No action shows the history of a Spot request, of which an account may have very many.
+	// Spot requests log no failures: no API action returns their history, and an account may have very many.
 	f.Problem, f.dirty = &p, true
 	if f.kind() != ids.SpotRequest {
 		f.log(Event{Type: Failure, SubType: p.Code, Message: p.Message})

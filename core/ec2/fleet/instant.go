@@ -21,15 +21,15 @@ type Instant struct {
 	Created     time.Time
 	Deleted     bool
 	Instances   []string
-	Description json.RawMessage // description of its request and its result
+	Description json.RawMessage // the original request and its result
 	Tags        tags.Set        `json:"-"`
 }
 
 // pruneAtOnce is how many fleets one call of pruneInstant examines.
 const pruneAtOnce = 8
 
-// instantRetention is how long an instant fleet is kept at least. After that it stays while one of its instances is
-// listed.
+// instantRetention is the minimum time for which an instant fleet is kept. After that, it is kept while any of its
+// instances is still listed.
 const instantRetention = time.Hour
 
 // The prefix differs from the package's others, but existing data directories use it.

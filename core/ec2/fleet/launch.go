@@ -20,8 +20,8 @@ import (
 // maxLaunch is how many instances a fleet launches in one commit, before other accounts get their turn.
 const maxLaunch = 100
 
-// maxTries bounds the work for a fleet whose launches fail. A round tries that many choices in the order of preference,
-// and as many of the others at random.
+// maxTries bounds the work for a fleet whose launches fail. A round tries that many choices (see launch.Choice) in the
+// order of preference, and as many of the others at random.
 const maxTries = 16
 
 // errChanged means that a fleet was written after its launch was decided.
@@ -45,7 +45,7 @@ func (s *Service) grow(ctx context.Context, f *Fleet) error {
 	return err
 }
 
-// tryChoices returns nil after the first launch that succeeds, or else the error of the preferred choice.
+// tryChoices tries the fleet's launch choices until one succeeds. If all fail, it returns the preferred choice's error.
 func (s *Service) tryChoices(ctx context.Context, f *Fleet) (failure error) {
 	caller, err := s.callerOf(ctx, f)
 	if err != nil {
@@ -73,7 +73,8 @@ func (s *Service) tryChoices(ctx context.Context, f *Fleet) (failure error) {
 				left = left[:maxTries]
 			}
 			choice, count := f.Target(spot).Next(left, inPool, missing)
-			for count = min(count, maxLaunch); count > 0; count /= 2 { // a quota refuses a launch as a whole
+			// Halve the count until the launch fits the quota.
+			for count = min(count, maxLaunch); count > 0; count /= 2 {
 				_, err = s.cfg.Launch.Run(ctx, s.request(f, caller, choice, spot, count))
 				if err == nil || errs.KindOf(err) != errs.Limit {
 					break

@@ -31,7 +31,7 @@ var (
 		Secrets:   func(r *stored) []*[]byte { return []*[]byte{&r.Sealed} },
 		Authority: fleetAuthority,
 	}
-	fleetQuota = quota.Define(quota.Spec{ // fleet quota of the types request and maintain
+	fleetQuota = quota.Define(quota.Spec{ // counts fleets of the types request and maintain
 		Name: "fleets", Default: 1000, Reason: "MaxSpotFleetRequestCountExceeded", Counter: "fleet.c*fleets",
 	})
 	spotQuota = quota.Define(quota.Spec{
@@ -55,7 +55,7 @@ func (f *Fleet) quota() quota.Name {
 // stored is the row of a fleet.
 type stored struct {
 	*Fleet
-	Sealed []byte // the configuration; its context is the key of the row
+	Sealed []byte // the encrypted configuration; the row key is the encryption context
 }
 
 // get returns a fleet with its tags, or an error of kind errs.NotFound.
@@ -71,7 +71,7 @@ func (s *Service) get(v kv.View, account, id string) (*Fleet, error) {
 	return s.open(r, revision)
 }
 
-// open returns the fleet in a row, with its configuration.
+// open decrypts a row's configuration and returns the complete fleet.
 func (s *Service) open(r *stored, revision kv.Index) (*Fleet, error) {
 	text, err := s.cfg.IAM.Sealer().Open(string(fleets.Key(r.Account, r.ID)), r.Sealed)
 	if err != nil {

@@ -47,12 +47,12 @@ type Request struct {
 	Caller ec2policy.Caller
 	Token  idempotency.Token
 	Kind   ids.Kind // ids.Fleet, ids.SpotFleet or ids.SpotRequest
-	Count  int      // number of equal fleets; at least 1
+	Count  int      // number of identical fleets; at least 1
 	Tags   tags.Set
 }
 
-// Create stores fleets and returns their IDs. It fails with the error of a launch if one of the choices is invalid or
-// is denied to the caller, but not for a lack of capacity. A repeated client token returns the IDs of the first call.
+// Create stores fleets and returns their IDs. It fails if any launch that the fleet might try is invalid or denied to
+// the caller. A lack of capacity is not an error. A repeated client token returns the IDs of the first call.
 func (s *Service) Create(ctx context.Context, r Request) (made []string, _ error) {
 	err := s.update(ctx, r.Caller.AccountID, func(tx *records.Tx) (err error) {
 		var repeated bool
@@ -110,8 +110,8 @@ func (s *Service) check(ctx context.Context, caller ec2policy.Caller, spec *Spec
 	return spec.checkPeriod()
 }
 
-// Modify replaces the Spec of an active fleet that is maintained by the result of change, with the checks of Create.
-// From then on the fleet acts with the caller's permissions. change may be called several times.
+// Modify applies change to the Spec of an active fleet of type maintain, and validates the result as Create does. From
+// then on the fleet acts with the caller's permissions. change may be called several times.
 func (s *Service) Modify(
 	ctx context.Context, caller ec2policy.Caller, id string, change func(Spec) (Spec, error),
 ) error {

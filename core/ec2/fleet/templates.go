@@ -9,8 +9,8 @@ import (
 )
 
 // pin makes a plan refer to its templates by their IDs, because a user could otherwise delete a template and recreate
-// it with other content under the same name. A name that the fleet had before keeps its meaning. before is nil for a
-// new fleet.
+// it with other content under the same name. A name that the fleet already used keeps its ID. before is nil for a new
+// fleet.
 func (s *Service) pin(ctx context.Context, account string, plan *launch.Plan, before *Fleet) error {
 	plan.Templates = slices.Clone(plan.Templates)
 	for n := range plan.Templates {
@@ -29,8 +29,8 @@ func (s *Service) pin(ctx context.Context, account string, plan *launch.Plan, be
 	return nil
 }
 
-// templates returns the templates of the plan. An older release has stored the template of a persistent Spot request
-// among its parameters, and no IDs for names.
+// templates returns the fleet's launch templates. It converts records from an older release, which stored a persistent
+// Spot request's template among its parameters and did not resolve template names to IDs.
 func (f *Fleet) templates() []launch.FleetTemplate {
 	if all := f.Templates; len(all) == 1 && all[0].Specification == nil && len(all[0].Overrides) == 1 {
 		return []launch.FleetTemplate{launch.SingleLaunch(all[0].Overrides[0])}

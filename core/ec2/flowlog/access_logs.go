@@ -10,9 +10,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
+// accessLogPrincipal returns the service principal that writes a load balancer's access log file.
 func (s *Service) accessLogPrincipal(f *File) iam.Principal {
 	who := s.principal(f.Account)
-	if strings.HasPrefix(f.Balancer, "net/") { // as in AWS, these come from the service that delivers flow logs
+	if strings.HasPrefix(f.Balancer, "net/") { // as in AWS, Network Load Balancers use the flow log delivery service
 		return who
 	}
 	who.Service, who.UserID = policy.AccessLogService, policy.AccessLogService
@@ -22,7 +23,7 @@ func (s *Service) accessLogPrincipal(f *File) iam.Principal {
 	return who
 }
 
-// Takes reports whether the bucket would take a file of an access log.
+// Takes reports whether the destination bucket allows an access log file to be written.
 func (s *Service) Takes(ctx context.Context, f *File) (bool, error) {
 	if strings.Count(f.Key, reservedName+"/") != 1 { // the prefix could name another account
 		return false, nil
@@ -40,6 +41,7 @@ func (s *Service) deliverAccessLog(ctx context.Context, f *File) (stored bool, _
 	return outcome(err)
 }
 
+// outcome converts an S3 error to the result of a [Deliver]: a rejection by the bucket becomes false without an error.
 func outcome(err error) (succeeded bool, _ error) {
 	if err != nil && isRefusal(err) {
 		return false, nil

@@ -15,19 +15,19 @@ import (
 )
 
 const (
-	// The counters of a VPC are read within each period. If there were busyFlows or more, the next tick reads them
-	// again, so that the kernel's sets do not fill.
+	// A VPC's counters are read at least once per period. After a reading with busyFlows or more flows, they are read
+	// again at the next tick, so that the kernel's flow sets do not fill up.
 	period    = time.Minute
 	tick      = 5 * time.Second
 	busyFlows = 1000
-	// maxDrained limits the flows of VPCs that have left the host and that wait to be written.
+	// maxDrained limits the number of flows buffered for VPCs that have left the host.
 	maxDrained = 1 << 18
 	// deliveryTime limits the deliveries of one round, and shutdownTime limits the final round.
 	deliveryTime = 30 * time.Second
 	shutdownTime = 5 * time.Second
 )
 
-// Counters is the firewall of a host. *netfw.Host implements it.
+// Counters reads flow counters from the host firewall. *netfw.Host implements it.
 type Counters interface {
 	Flows(ctx context.Context, network string) (map[string]netfw.InterfaceFlows, error)
 }
@@ -47,19 +47,19 @@ type Config struct {
 // Collector writes the flow logs of one host. It is safe for concurrent use.
 type Collector struct {
 	cfg    Config
-	spool  spool // belongs to Run
+	spool  spool // used only by Run
 	rounds *controller.Controller[controller.Singleton]
 	mu     struct {
 		sync.Mutex
 		vpcs    map[string]*watched
 		drained []*sample
-		idle    bool // the last round has asked for no other
+		idle    bool // no further round is scheduled
 	}
 }
 
 // scope describes how to interpret a VPC's flow counters. Its slices and maps are replaced, and never changed.
 type scope struct {
-	network    netfw.Network // only blocks, subnets and routes
+	network    netfw.Network // only CIDR blocks, subnets and routes are set
 	logs       []*network.FlowLog
 	interfaces []*network.Interface
 }
@@ -71,7 +71,7 @@ type watched struct {
 	busy bool
 }
 
-// sample holds the counts of a VPC for a time, with all flow logs and interfaces that the VPC had during that time.
+// sample holds a VPC's flow counts for one interval, with all flow logs and interfaces that existed during it.
 type sample struct {
 	network    netfw.Network // as it was at the end
 	logs       map[string]*network.FlowLog
@@ -106,7 +106,7 @@ func (s *sample) include(in scope) {
 	}
 }
 
-// Watch records a plan that has been applied.
+// Watch starts or updates collection for a VPC after its data plane plan has been applied.
 func (c *Collector) Watch(p *dataplane.Plan) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,11 +151,12 @@ func (c *Collector) Drain(ctx context.Context, vpc string) {
 		s.skipAll()
 	}
 	c.mu.drained = append(c.mu.drained, s)
-	if c.mu.idle { // read has removed the last VPC, and a round has come since
+	if c.mu.idle { // the controller went idle after read removed the last VPC
 		c.rounds.Add(controller.Singleton{})
 	}
 }
 
+// skipAll discards the counts, so that every interface is logged as SKIPDATA.
 func (s *sample) skipAll() {
 	s.counts, s.flows = map[string]netfw.InterfaceFlows{}, 0
 	for id := range s.interfaces {
@@ -216,6 +217,8 @@ func (c *Collector) reconcile(ctx context.Context, _ controller.Singleton) (cont
 	return controller.Result{AgainAfter: max(tick-time.Since(began), 1)}, err
 }
 
+// round reads the counters that are due, spools their records and delivers finished files. If last is set, it flushes
+// everything.
 func (c *Collector) round(ctx context.Context, last bool) error {
 	var due []string
 	active := map[string]bool{}
@@ -234,7 +237,7 @@ func (c *Collector) round(ctx context.Context, last bool) error {
 	c.mu.Unlock()
 	for _, s := range drained {
 		c.spool.write(s)
-		for id := range s.logs { // their files end, even if the VPC is back
+		for id := range s.logs { // close their files, even if the VPC has returned to the host
 			delete(active, id)
 		}
 	}

@@ -82,7 +82,7 @@ func fields() map[string]field {
 		"traffic-path": {5, true, func(r *Record) string {
 			return either(r.TrafficPath > 0, decimal(r.TrafficPath), "")
 		}},
-		"reject-reason": {8, true, none}, // AWS has no value for groups and ACLs
+		"reject-reason": {8, true, none}, // AWS has no value for security groups and network ACLs
 	}
 }
 

@@ -48,7 +48,7 @@ func (s *Service) resolveGroup(account string, c *network.FlowLogSettings) error
 	return nil
 }
 
-// linePrefix returns the prefix of a record in a file for a log group: its stream and its time.
+// linePrefix returns the log stream name and timestamp that precede a record destined for a log group, or "" for S3.
 func linePrefix(c *network.FlowLogSettings, r *Record) string {
 	if c.Group == "" {
 		return ""

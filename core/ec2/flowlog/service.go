@@ -23,13 +23,14 @@ const (
 	deliveryService = "delivery.logs.amazonaws.com"
 	bucketARN       = "arn:aws:s3:::"
 	cannedACL       = "bucket-owner-full-control"
-	// reservedName begins the part of a key that the tenant does not choose. Policies rely on the account after it.
+	// reservedName begins the part of a key that the tenant does not choose. Policies rely on the account ID that
+	// follows it.
 	reservedName = "AWSLogs"
 	// maxText limits a destination and a format, in bytes.
 	maxText = 700
 )
 
-// BadDestination is the error reason for a bucket that does not exist or does not take the files.
+// BadDestination is the error reason for a bucket that does not exist or rejects the files.
 const BadDestination errs.Reason = "BadLogDestination"
 
 // Service creates flow logs and stores their files. It needs a node with the master key, and is safe for concurrent
@@ -38,8 +39,7 @@ type Service struct {
 	Region  string
 	Network *network.Service
 	Objects *object.Service
-	// ToGroup writes records, by the names of their streams, to the log group of a file with the permissions of its
-	// role.
+	// ToGroup writes records, keyed by log stream name, to the file's log group, using the file's role.
 	ToGroup func(context.Context, *File, map[string][]Line) error
 }
 
@@ -55,7 +55,7 @@ func (s *Service) Create(
 	if dryRun || !controlstore.IsDryRun(err) { // nil for a repeated client token
 		return made, err
 	}
-	if spec.Group != "" { // as in AWS, only a delivery tries the role
+	if spec.Group != "" { // as in AWS, the role is not checked until delivery
 		return s.Network.CreateFlowLogs(ctx, who.AccountID, spec)
 	}
 	l := &network.FlowLog{ID: "fl-0", Account: who.AccountID, Settings: spec.FlowLogSettings}
@@ -106,7 +106,8 @@ func (s *Service) principal(account string) iam.Principal {
 	}}
 }
 
-// permit returns nil once the bucket of a flow log takes its files.
+// permit ensures that the delivery service may write to a flow log's bucket. If access is implicitly denied, it adds a
+// bucket policy statement on behalf of who.
 func (s *Service) permit(ctx context.Context, who iam.Principal, l *network.FlowLog) error {
 	bucket, prefix := location(l)
 	err := s.Objects.MayPut(ctx, s.principal(l.Account), bucket, key(l, s.Region, time.Now()))
@@ -139,7 +140,7 @@ func partition(l *network.FlowLog, name, value string) string {
 	return either(l.Settings.Hive, name+"=", "") + value + "/"
 }
 
-// key returns a new key for a file whose last record ends at a time.
+// key returns a new S3 key for a file whose last record ends at the given time.
 func key(l *network.FlowLog, region string, at time.Time) string {
 	_, path := location(l)
 	at = at.UTC()
@@ -150,7 +151,7 @@ func key(l *network.FlowLog, region string, at time.Time) string {
 		at.Format("20060102T1504"), rand.Uint32())
 }
 
-// File is a compressed file of a flow log, which may have been deleted since.
+// File is a compressed log file to deliver. Its flow log may have been deleted in the meantime.
 type File struct {
 	FlowLog, Account string
 	// Balancer is set instead of FlowLog for the access log of a load balancer. It is the end of the load balancer's

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// maxFile is the size of the text, in bytes, at which a file ends before its time.
+	// maxFile is the uncompressed size, in bytes, at which a file is closed early.
 	maxFile = 4 << 20
-	// fileOverhead is about the memory of a finished file besides its body, in bytes.
+	// fileOverhead estimates the memory that a finished file uses besides its body, in bytes.
 	fileOverhead = 1 << 10
 )
 
@@ -38,7 +38,7 @@ type stream struct {
 	opened     time.Time // the start of the file's first sample
 	start, end time.Time // time range of the records in text
 	files      []finished
-	lostSince  time.Time // the start of a gap that no record marks yet; zero if there is none
+	lostSince  time.Time // start of a gap not yet reported as SKIPDATA; zero if there is none
 }
 
 type finished struct {
@@ -46,6 +46,7 @@ type finished struct {
 	start time.Time
 }
 
+// lose notes that records from since onward were dropped.
 func (s *stream) lose(since time.Time) {
 	if s.lostSince.IsZero() || since.Before(s.lostSince) {
 		s.lostSince = since
@@ -59,9 +60,11 @@ func (p *spool) charge(s *stream, bytes int) {
 	}
 }
 
-// isFull reports whether a stream's account holds as much memory as is still free. So some is always left for others.
+// isFull reports whether the stream's account uses at least as much memory as remains free. This limit always leaves
+// some for other accounts.
 func (p *spool) isFull(s *stream) bool { return p.used[s.log.Account] >= p.cfg.Memory-p.total }
 
+// write appends a sample's records to the stream of each of its flow logs.
 func (p *spool) write(from *sample) {
 	for id, l := range from.logs {
 		s := p.streams[id]
@@ -87,6 +90,8 @@ func (p *spool) write(from *sample) {
 	}
 }
 
+// writeInterface appends one interface's records. If gap is nonzero, it first writes a SKIPDATA record starting at that
+// time.
 func (p *spool) writeInterface(
 	s *stream, from *sample, n *network.Interface, counts netfw.InterfaceFlows, gap time.Time,
 ) {
@@ -132,6 +137,7 @@ func trafficPath(n *netfw.Network, from *netfw.Subnet, f *netfw.Flow) int {
 	return 0
 }
 
+// add appends a record to the stream's open file, or drops it if the account has reached its memory limit.
 func (p *spool) add(s *stream, r *Record) {
 	if p.isFull(s) {
 		s.lose(r.Start)

@@ -5,13 +5,14 @@ import (
 	"strconv"
 )
 
-// namedRates are the Mbit/s of the older types, for which AWS publishes only words.
+// namedRates maps the network performance labels of older types to Mbit/s. AWS publishes no numbers for them.
 var namedRates = map[string]int{"Very Low": 100, "Low": 300, "Low to Moderate": 500, "Moderate": 1000, "High": 2500}
 
 var statedRate = regexp.MustCompile(`^(?:Up to )?(\d{1,3}(?:\.\d+)?) (Gigabit|Megabit)$`)
 
 // Mbps returns the bandwidth that Network states, in Mbit/s for each direction. It returns 0, which means no limit, for
-// any other text than EC2's words, "[Up to] N Gigabit" and "[Up to] N Megabit" with N below 1,000.
+// any text other than EC2's labels (such as "Moderate"), "[Up to] N Gigabit" and "[Up to] N Megabit" with N below
+// 1,000.
 func (t *Type) Mbps() int {
 	m := statedRate.FindStringSubmatch(t.Network)
 	if m == nil {

@@ -19,11 +19,11 @@ type Type struct {
 	Burstable          bool     `json:"burstable,omitempty"`
 	PreviousGeneration bool     `json:"previous_generation,omitempty"`
 	FreeTier           bool     `json:"free_tier,omitempty"`
-	Network            string   `json:"network,omitempty"`        // EC2's words: "Up to 5 Gigabit"
+	Network            string   `json:"network,omitempty"`        // network performance, such as "Up to 5 Gigabit"
 	EBSOptimized       string   `json:"ebs_optimized,omitempty"`  // default (or empty), supported or unsupported
 	MaxInterfaces      int      `json:"max_interfaces,omitempty"` // 0 means 2
 	AddressesEach      int      `json:"addresses_each,omitempty"` // per interface; 0 means 4
-	Unlimited          bool     `json:"unlimited,omitempty"`      // burstable types: the default of CPU credits
+	Unlimited          bool     `json:"unlimited,omitempty"`      // burstable types: CPU credits default to unlimited
 	Hidden             bool     `json:"hidden,omitempty"`         // removes the type of that name from the catalogue
 }
 
@@ -85,7 +85,7 @@ func New(more ...Type) (*Catalogue, error) {
 	return c, nil
 }
 
-// Get returns the type of a name.
+// Get returns the type with the given name.
 func (c *Catalogue) Get(name string) (Type, bool) {
 	t, ok := c.byName[name]
 	if !ok {
@@ -94,7 +94,7 @@ func (c *Catalogue) Get(name string) (Type, bool) {
 	return *t, true
 }
 
-// All lists the types by name.
+// All returns all types, sorted by name.
 func (c *Catalogue) All() []Type { return c.all }
 
 // Parse reads types from JSON: {"types": [{"name": "t3.micro", "vcpus": 2, "memory_mib": 1024}, …]}.

@@ -15,8 +15,8 @@ type Range struct{ Min, Max *float64 }
 func (r Range) has(x float64) bool { return opt.Or(r.Min, x) <= x && x <= opt.Or(r.Max, x) }
 
 // Requirements select types by their attributes. The fields have the names and values of EC2's InstanceRequirements.
-// The other members of that structure exclude no type: all types run on the same CPUs and drives, can hibernate, and
-// cost nothing.
+// Its other fields are omitted because they would exclude no type: all types run on the same CPUs and drives, can
+// hibernate, and cost nothing.
 type Requirements struct {
 	VCpuCount, MemoryMiB, MemoryGiBPerVCpu, NetworkInterfaceCount, NetworkBandwidthGbps Range `json:",omitzero"`
 

@@ -16,7 +16,7 @@ import (
 
 const action = "RunInstances"
 
-// maxDevices limits the decisions about the volumes or the interfaces of one launch. No instance can have so many.
+// maxDevices limits how many volumes or interfaces are authorized for one launch. No instance can have that many.
 const maxDevices = 128
 
 // ResourceTypes returns the types of the resources on which a launch can be authorized.
@@ -52,8 +52,8 @@ func (s *Service) Authorize(ctx context.Context, caller ec2policy.Caller, l *Lau
 	return s.cfg.Policy.AuthorizeTagging(ctx, caller, action, l.tags.ByType())
 }
 
-// fleetResourceTypes returns the resources of a launch on which AWS also authorizes the action that requests the
-// launch.
+// fleetResourceTypes returns the resource types on which AWS authorizes a fleet or Spot action, in addition to
+// RunInstances.
 func fleetResourceTypes(action string) []string {
 	switch action {
 	case "CreateFleet":
@@ -148,7 +148,7 @@ func (s *Service) createdResources(
 		ProfileARN: profile, Metadata: in.Metadata.OrDefault(img), NoRecovery: in.NoRecovery,
 		PlacementGroupARN: s.cfg.Policy.PlacementGroupARN(account, group),
 	}))
-	if in.Spot != nil && len(l.Spot.Tags) > 0 { // like AWS, which does not decide on a request without tags
+	if in.Spot != nil && len(l.Spot.Tags) > 0 { // like AWS, authorize the Spot request only if it is tagged
 		add(spotRequestType, nil)
 	}
 	for _, v := range l.volumes(img) {
@@ -176,6 +176,7 @@ func (s *Service) createdResources(
 	return all, nil
 }
 
+// volume pairs an image's block device mapping with the request's override. Either may be zero.
 type volume struct {
 	ofImage   records.Mapping
 	requested compute.DiskRequest
@@ -227,8 +228,8 @@ func (s *Service) subnetOf(nets *network.Account, account, zone string, n comput
 	return nets.Subnet(id)
 }
 
-// usedResources returns the existing resources that a launch names or gets by default. A refusal names the first
-// resource that is denied, so clients can see this order.
+// usedResources returns the existing resources that a launch names or gets by default. The order matters, because an
+// authorization error names the first denied resource.
 func (s *Service) usedResources(
 	ctx context.Context, nets *network.Account, account string, l *Launch,
 ) (all []ec2policy.Resource, _ error) {

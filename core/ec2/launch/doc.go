@@ -3,8 +3,8 @@
 //
 // A launch takes three steps:
 //
-//  1. [Service.Resolve] merges the request's parameters over those of its template, replaces the name of a public
-//     parameter by its image, and parses the result into the input of compute.
+//  1. [Service.Resolve] merges the request's parameters over those of its template, resolves an SSM parameter reference
+//     to an image ID, and parses the result into the input of compute.
 //  2. [Service.Authorize] lists the resources that this input affects, including the default subnet, the default
 //     security group and the image's volumes, and asks IAM about each.
 //  3. compute makes the instances in one commit. If compute chooses the Availability Zone, the launch is authorized

@@ -46,9 +46,9 @@ type Fleet struct {
 	Attempts []Attempt
 }
 
-// RunFleet tries one choice after the other until the fleet has enough instances. Each launch is authorized like any
-// other. A launch that fails is recorded in its attempt. RunFleet itself fails only if nothing was launched yet and the
-// failure is a refusal by policies, or one that no other choice would avoid. The caller stores the fleet.
+// RunFleet tries the choices in turn until the fleet reaches its target capacity. Each launch is authorized like any
+// other, and a failure is recorded in its Attempt. RunFleet itself fails only if nothing has launched yet and the error
+// is a policy denial or would affect every choice. The caller stores the fleet.
 func (s *Service) RunFleet(ctx context.Context, r FleetRequest, choices []Choice) (*Fleet, error) {
 	fleet := &Fleet{ID: r.FleetID()}
 	for _, spot := range []bool{false, true} {
@@ -59,7 +59,7 @@ func (s *Service) RunFleet(ctx context.Context, r FleetRequest, choices []Choice
 	return fleet, nil
 }
 
-// fill launches the capacity of one market, and adds the attempts to the fleet.
+// fill launches the Spot or On-Demand target capacity, and adds the attempts to the fleet.
 func (s *Service) fill(ctx context.Context, r FleetRequest, fleet *Fleet, choices []Choice, spot bool) error {
 	target := r.Target(spot)
 	wanted, minimum := float64(target.Capacity), float64(min(target.Capacity, target.Minimum))
@@ -72,13 +72,15 @@ func (s *Service) fill(ctx context.Context, r FleetRequest, fleet *Fleet, choice
 		request := choice.Request(r.Caller, spot, choice.count(minimum), max(count, choice.count(minimum)))
 		request.SystemTags = []tags.Tag{{Key: "aws:ec2:fleet-id", Value: fleet.ID}}
 		request.Token, request.Record = r.Token, r.Record
-		// a retry finds the same launches, whichever choices fail then
+		// Number the tokens by successful launch, so that a retry finds the same launches even if different choices
+		// fail.
 		request.Token.Action = fmt.Sprint(r.Token.Action, launches)
 		result, err := s.Run(ctx, request)
 		switch {
 		case err == nil:
 			ofType := func(c Choice) bool { return c.instanceType == result.Instances[0].Type }
-			if n := slices.IndexFunc(choices, ofType); n >= 0 && !ofType(choice) { // found by a retry
+			// A retry returned an earlier launch of another type.
+			if n := slices.IndexFunc(choices, ofType); n >= 0 && !ofType(choice) {
 				choice = choices[n]
 			}
 			made := choice.Weight * float64(len(result.Instances))

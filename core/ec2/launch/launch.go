@@ -30,7 +30,7 @@ type Config struct {
 	Compute   *compute.Service
 	Images    *image.Service
 	Types     *instancetype.Catalogue
-	// ImageParameter returns the image that a parameter of the caller's account names, or "". It may be nil.
+	// ImageParameter returns the image ID stored in one of the caller's SSM parameters, or "". It may be nil.
 	ImageParameter func(ctx context.Context, who iam.Principal, name string) (string, error)
 }
 
@@ -73,7 +73,7 @@ type Launch struct {
 	templates       []string   // the ID of the template; after a failed lookup, the identifier from the request
 	fromTemplate    Parameters // nil without a template
 	tags            tags.Specifications
-	describesEBS    []bool // for each of Input.Disks
+	describesEBS    []bool // whether each of Input.Disks has an Ebs field
 	listsInterfaces bool
 }
 
@@ -83,7 +83,7 @@ type Result struct {
 	InstanceTags tags.Set
 }
 
-// Run resolves a launch, authorizes it and makes its instances. A refusal by policies is an [ec2policy.Denial].
+// Run resolves a launch, authorizes it and creates its instances. A policy denial is returned as an [ec2policy.Denial].
 func (s *Service) Run(ctx context.Context, r Request) (Result, error) {
 	call := iam.BeginServiceCall(ctx, &r.Caller.Principal, "ec2:RunInstances")
 	l, invalid := s.Resolve(ctx, r)
@@ -109,6 +109,7 @@ func (l *Launch) members() map[string]any {
 	return m
 }
 
+// members returns the response elements for the audit record.
 func (r Result) members() map[string]any {
 	if r.Reservation == nil {
 		return nil
@@ -155,8 +156,8 @@ func (s *Service) run(ctx context.Context, r Request, l *Launch, invalid error) 
 	return Result{reservation, in.InstanceTags}, err
 }
 
-// Resolve returns the launch that a request stands for. With an error it still returns as much of the launch as could
-// be resolved: authorize that launch before showing the error to the caller.
+// Resolve merges a request with its launch template and parses the result. On error it still returns as much of the
+// launch as could be resolved: authorize that launch before showing the error to the caller.
 func (s *Service) Resolve(ctx context.Context, r Request) (*Launch, error) {
 	l := &Launch{Parameters: Parameters{}, Request: r}
 	maps.Copy(l.Parameters, r.Parameters)
@@ -169,7 +170,7 @@ func (s *Service) Resolve(ctx context.Context, r Request) (*Launch, error) {
 		l.Parameters.Put("InstanceMarketOptions", r.Market)
 	}
 	err = cmp.Or(err, s.parse(l))
-	// The defaults are read once, so that the instances get the options that policies have seen.
+	// The defaults are read once, so that the instances get the options that were authorized.
 	metadata, unread := s.cfg.Compute.WithMetadataDefaults(ctx, r.Caller.AccountID, l.Input.Metadata)
 	l.Input.Metadata, l.Input.Token, err = metadata, r.Token, cmp.Or(err, unread)
 	if system := append(templateTags, r.SystemTags...); len(system) > 0 {
@@ -229,7 +230,7 @@ func (s *Service) applyTemplate(ctx context.Context, account string, l *Launch) 
 	}
 	base := Parameters{}
 	maps.Copy(base, version.Parameters)
-	base.Put("RamdiskId", base.Take("RamDiskId")) // the only name that differs from that in RunInstances
+	base.Put("RamdiskId", base.Take("RamDiskId")) // the only name that templates spell differently from RunInstances
 	for number, eni := range base.members()["NetworkInterface"].members() {
 		if cmp.Or(eni["DeviceIndex"], "0") != "0" {
 			continue
@@ -253,8 +254,8 @@ func (s *Service) applyTemplate(ctx context.Context, account string, l *Launch) 
 	}, nil
 }
 
-// ReplaceImageAlias replaces an ImageId that names a public parameter, or one of the caller's, by the parameter's
-// image.
+// ReplaceImageAlias resolves an ImageId of the form "resolve:ssm:NAME" in place. NAME is a public SSM parameter or one
+// of the caller's.
 func (s *Service) ReplaceImageAlias(ctx context.Context, who iam.Principal, p Parameters) error {
 	name, ok := strings.CutPrefix(p["ImageId"], "resolve:ssm:")
 	if !ok {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Parameters are settings of a launch by their dotted names in RunInstances, such as
+// Parameters holds launch settings, keyed by their dotted names in RunInstances, such as
 // "BlockDeviceMapping.1.Ebs.VolumeSize". The versions of launch templates are stored in this form.
 type Parameters map[string]string
 
@@ -44,7 +44,7 @@ func (p Parameters) Items() []Parameters {
 	return list
 }
 
-// Put adds a member. It is the reverse of members.
+// Put adds member's parameters under the prefix name. It is the inverse of [Parameters.Take].
 func (p Parameters) Put(name string, member Parameters) {
 	for rest, value := range member {
 		p[strings.TrimSuffix(name+"."+rest, ".")] = value
@@ -76,7 +76,8 @@ func merge(base, over Parameters, keys map[string]string) Parameters {
 		switch items := member.Items(); {
 		case keys[name] != "" && items != nil:
 			member = mergeItems(members[name].Items(), items, keys[name], keys)
-		case name == "IamInstanceProfile", name == "CapacityReservationSpecification": // their fields are alternatives
+		case name == "IamInstanceProfile", name == "CapacityReservationSpecification":
+			// Replaced whole: their fields are mutually exclusive.
 		case !scalar && items == nil:
 			member = merge(members[name], member, keys)
 		}
@@ -88,6 +89,8 @@ func merge(base, over Parameters, keys map[string]string) Parameters {
 	return out
 }
 
+// mergeItems merges each item of over into the item with the same value for the field key, or appends it if there is
+// none.
 func mergeItems(items, over []Parameters, key string, keys map[string]string) Parameters {
 	index, out := map[string]int{}, Parameters{}
 	for i, item := range items {

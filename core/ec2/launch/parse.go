@@ -18,7 +18,7 @@ import (
 // parse fills a launch from its merged parameters. After an error, the launch holds all that could be read.
 func (s *Service) parse(l *Launch) error {
 	r, in := newReader(l.Parameters), &l.Input
-	r.has("ClientToken", "DryRun") // they reach compute as the token and in the context
+	r.has("ClientToken", "DryRun") // mark as read; compute gets them through the token and the context
 	refuseUnsupported(r)
 	in.Image, in.Type, in.Key = r.text("ImageId"), r.text("InstanceType"), r.text("KeyName")
 	if r.has("InstanceRequirements") && in.Type == "" {
@@ -70,7 +70,7 @@ func (s *Service) parse(l *Launch) error {
 	l.tags = readTags(r)
 	readMarket(r.member("InstanceMarketOptions"), l)
 	taggable := []string{"instance", "volume", "network-interface"}
-	if in.Spot != nil || l.fromTemplate != nil { // a fleet uses one template for both markets
+	if in.Spot != nil || l.fromTemplate != nil { // a fleet uses one template for Spot and On-Demand
 		l.Spot.Tags, err = l.tags.For(spotRequestType, taggable...)
 		r.fail(err)
 		taggable = append(taggable, spotRequestType)
@@ -151,7 +151,7 @@ func readCPUOptions(r *reader) compute.CPUChange {
 	return c
 }
 
-// Placement returns the placement in a group that is named by its ID or by its name.
+// Placement validates and returns a placement in the placement group with the given ID or name.
 func Placement(id, name string, partition int) (records.Placement, error) {
 	p := records.Placement{Group: id, Name: name, Partition: partition}
 	if id != "" && name != "" {
@@ -160,7 +160,7 @@ func Placement(id, name string, partition int) (records.Placement, error) {
 	return p, requireOptionalID(ids.PlacementGroup, id)
 }
 
-// CapacityChoice returns the choice for a CapacityReservationSpecification. Each part may be empty.
+// CapacityChoice validates and converts a CapacityReservationSpecification. Either argument may be empty.
 func CapacityChoice(preference, target string) (records.CapacityChoice, error) {
 	c := records.CapacityChoice{Preference: preference, Target: target}
 	if target != "" && preference == "none" {

@@ -20,7 +20,7 @@ func (p Parameters) Disks() ([]compute.DiskRequest, error) {
 // readDisks parses the block device mappings, and reports for each mapping whether it describes an EBS volume.
 func readDisks(r *reader) (disks []compute.DiskRequest, describesEBS []bool) {
 	for _, m := range r.list("BlockDeviceMapping") {
-		m.has("NoDevice") // its value is empty
+		m.has("NoDevice") // mark as read; only its presence matters
 		ebs := m.member("Ebs")
 		ebs.allow("EbsCardIndex", "0")
 		d := compute.DiskRequest{
@@ -31,8 +31,9 @@ func readDisks(r *reader) (disks []compute.DiskRequest, describesEBS []bool) {
 			Rate:       ebs.optionalInt("VolumeInitializationRate"),
 			Encryption: volumekey.Encryption{On: ebs.bool("Encrypted"), Key: ebs.text("KmsKeyId")},
 		}
-		d.NoDevice = d.NoDevice && (ebs.members == nil || m.member("NoDevice").value == "") // modules send "0" or "1"
-		// AWS ignores the virtual name, and Dask sends one
+		// Some clients send "0" or "1" together with Ebs.
+		d.NoDevice = d.NoDevice && (ebs.members == nil || m.member("NoDevice").value == "")
+		// AWS ignores VirtualName for an EBS volume, and Dask sends one.
 		if ebs.members != nil {
 			d.Virtual = ""
 		}

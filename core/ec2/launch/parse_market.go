@@ -17,7 +17,7 @@ const spotRequestType = "spot-instances-request"
 // SpotOptions describe the Spot requests of a launch.
 type SpotOptions struct {
 	MaxPrice, InterruptionBehavior string    // as the request gave them; may be empty
-	ValidUntil                     time.Time // zero means no end
+	ValidUntil                     time.Time // zero means no expiration
 	Tags                           tags.Set
 }
 

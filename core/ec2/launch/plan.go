@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// MaxChoices limits the overrides of all templates of a fleet together.
+	// MaxChoices limits the total number of overrides across a fleet's templates.
 	MaxChoices = 1000
-	// MaxCapacity limits the capacity of a fleet in both markets together. No weight is below 1, so the instances of a
+	// MaxCapacity limits a fleet's combined Spot and On-Demand capacity. No weight is below 1, so the instances of a
 	// fleet fit into one commit.
 	MaxCapacity = compute.MaxRun
 )
@@ -38,21 +38,21 @@ type FleetTemplate struct {
 	// describes a whole launch.
 	Specification Parameters
 	Overrides     []Parameters
-	// ID is the template that had the name in Specification when the plan was checked. Another template may have that
-	// name later.
+	// ID is the template ID that the name in Specification resolved to when the plan was validated. The name may later
+	// refer to another template.
 	ID string `json:",omitempty"`
 }
 
 // Name returns the name by which the template was requested, or "".
 func (t FleetTemplate) Name() string { return t.Specification["LaunchTemplateName"] }
 
-// SingleLaunch returns the parameters of one launch as a template of a plan.
+// SingleLaunch converts the parameters of one launch to a FleetTemplate.
 func SingleLaunch(p Parameters) FleetTemplate {
 	p = maps.Clone(p)
 	return FleetTemplate{Specification: p.Take("LaunchTemplate"), Overrides: []Parameters{p}}
 }
 
-// Again returns a template of a plan that repeats the launch, with the same launch template.
+// Again returns a FleetTemplate that repeats the launch, with the same launch template.
 func (l *Launch) Again() FleetTemplate {
 	t := SingleLaunch(l.Request.Parameters)
 	if t.Name() != "" {
@@ -80,12 +80,12 @@ func (s *Service) Pin(ctx context.Context, account string, t *FleetTemplate, che
 	return err
 }
 
-// Target is the capacity that a fleet is to have in one market. Choices are preferred by their priorities, then by
-// size if SmallestFirst is set, and then in the order of the request.
+// Target is a fleet's target capacity in one market (Spot or On-Demand). Choices are preferred by their priorities,
+// then by size if SmallestFirst is set, and then in the order of the request.
 type Target struct {
 	Capacity      int // the sum of the instances' weights
 	SmallestFirst bool
-	Pools         int // over how many of the preferred choices the capacity is spread; 0 means 1
+	Pools         int // number of preferred choices to spread the capacity over; 0 means 1
 	// ReservationsFirst puts the choices that have free slots in open capacity reservations before all others.
 	ReservationsFirst bool `json:",omitempty"`
 
@@ -102,13 +102,13 @@ func (p *Plan) Target(spot bool) Target {
 	return p.OnDemand
 }
 
-// Choice is one way to launch the instances of a fleet.
+// Choice is one way to launch a fleet's instances: a launch template version combined with one override.
 type Choice struct {
 	TemplateID, Version string // empty without a template
 	// Overrides are as the request gave them: parameters of a launch, Priority, WeightedCapacity, a maximum price, and
 	// the zone outside of Placement.
 	Overrides Parameters
-	Pool      int     // the position among the choices of the plan
+	Pool      int     // index among the plan's choices
 	Weight    float64 // the capacity of one instance
 
 	common          Parameters
@@ -117,7 +117,7 @@ type Choice struct {
 	reserved        int     // free slots of capacity reservations
 }
 
-// Choices returns each template of a plan with each of its overrides, for the versions that the plan names now.
+// Choices expands a plan into one Choice per template and override. It resolves $Latest and $Default on each call.
 func (s *Service) Choices(ctx context.Context, who iam.Principal, plan Plan) (all []Choice, _ error) {
 	account := who.AccountID
 	for _, t := range plan.Templates {
@@ -226,7 +226,7 @@ func (t Target) Next(choices []Choice, inPool map[int]float64, wanted float64) (
 	return emptiest, emptiest.count(min(wanted, share))
 }
 
-// count returns how many instances have a capacity, and at least 1.
+// count returns the number of instances needed to provide capacity, at least 1.
 func (c Choice) count(capacity float64) int { return max(1, int(math.Ceil(capacity/c.Weight))) }
 
 // RemoveFrom removes the choice from a list, in place.
@@ -234,7 +234,7 @@ func (c Choice) RemoveFrom(list []Choice) []Choice {
 	return slices.DeleteFunc(list, func(other Choice) bool { return other.Pool == c.Pool })
 }
 
-// Request returns the launch of the given instances in one market, whichever market the template names.
+// Request builds a Spot or On-Demand launch request for the choice, overriding the template's market options.
 func (c Choice) Request(caller ec2policy.Caller, spot bool, minCount, maxCount int) Request {
 	p, market := Parameters{}, Parameters{}
 	maps.Copy(p, c.Overrides)

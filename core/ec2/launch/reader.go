@@ -39,11 +39,11 @@ func newReader(p Parameters) *reader {
 	return root
 }
 
-// maxRefusal is the length at which a message takes no further unsupported parameters.
+// maxRefusal is the message length beyond which no more unsupported parameters are appended.
 const maxRefusal = 2000
 
 // fail records err unless it is nil or an error is recorded already. Errors about unsupported parameters are joined,
-// and precede all others.
+// and take precedence over all others.
 func (r *reader) fail(err error) {
 	next, have := unsupportedText(err), unsupportedText(*r.err)
 	switch {
@@ -118,7 +118,8 @@ func (r *reader) invalid(why string) error {
 	return invalidValue("Value (%s) for parameter %s is invalid. %s", errs.Clip(r.value), name, why)
 }
 
-// address reads an IPv4 address, which errors call shownName. It returns the zero address for a missing field.
+// address reads an IPv4 address, or returns the zero address if the field is missing. Errors refer to the field as
+// shownName.
 func (r *reader) address(name, shownName string) netip.Addr {
 	text := r.text(name)
 	a, err := netip.ParseAddr(text)
@@ -154,7 +155,7 @@ func (r *reader) texts(name string) (values []string) {
 	return values
 }
 
-// allow marks a field as read if it has a value that changes nothing.
+// allow accepts an otherwise unsupported field if its value equals harmless, by marking it as read.
 func (r *reader) allow(name, harmless string) {
 	if m := r.member(name); strings.EqualFold(m.value, harmless) {
 		m.wasRead = true

@@ -24,7 +24,8 @@ func (p Parameters) Requirements() *instancetype.Requirements {
 		}
 		return b
 	}
-	texts := func(name string) []string { return append(r.texts(name), r.texts(name+"Set")...) } // as in Spot Fleets
+	// Spot Fleet requests add the suffix "Set".
+	texts := func(name string) []string { return append(r.texts(name), r.texts(name+"Set")...) }
 	return &instancetype.Requirements{
 		VCpuCount:                 bounds("VCpuCount"),
 		MemoryMiB:                 bounds("MemoryMiB"),
@@ -77,8 +78,8 @@ func (p Parameters) CheckRequirements() error {
 // maxSelected is how many types a fleet tries for one set of requirements.
 const maxSelected = 8
 
-// selectTypes replaces each override that has requirements, or whose template has, by overrides with the smallest types
-// that meet them. limit is the number of overrides that the result may have.
+// selectTypes expands each override that has InstanceRequirements, its own or the template's, into overrides for the
+// smallest matching instance types. limit is the maximum number of resulting overrides.
 func (s *Service) selectTypes(
 	ctx context.Context, who iam.Principal, template Parameters, overrides []Parameters, limit int,
 ) (all []Parameters, _ error) {

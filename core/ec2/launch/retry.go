@@ -42,7 +42,7 @@ func (r *Retry) BackOff() {
 // Check performs a dry run of a launch that a controller will make later. A lack of capacity, addresses or quota is not
 // an error, because it may be temporary.
 func (s *Service) Check(ctx context.Context, r Request) error {
-	ctx = iam.WithService(ctx, "", nil) // the audit log has no record of a check
+	ctx = iam.WithService(ctx, "", nil) // keep the dry run out of the audit log
 	_, err := s.Run(controlstore.WithDryRun(ctx), r)
 	reason := errs.ReasonOf(err)
 	if controlstore.IsDryRun(err) || errs.KindOf(err) == errs.Limit && reason != records.AttachmentLimit ||

@@ -38,7 +38,7 @@ func (s *Service) add(tx table.Tx, t *Template, v *Version) error {
 	t.Last++
 	v.Number, t.Versions, t.LatestBy = t.Last, append(t.Versions, t.Last), nil
 	data := storedVersion{Version: *v}
-	data.Author = nil // is not the caller's data
+	data.Author = nil // the author does not count toward MaxData
 	value, err := versions.Encode(&data)
 	if err != nil {
 		return err
@@ -78,7 +78,8 @@ func (s *Service) Create(
 			return err
 		}
 		if made == nil {
-			_, err = find(tx.View, Ref{Account: account, ID: id}) // says that the template was deleted
+			// A retry after the template was deleted fails with NotFound.
+			_, err = find(tx.View, Ref{Account: account, ID: id})
 			return err
 		}
 		t = *made

@@ -43,8 +43,8 @@ var (
 	}
 )
 
-// RowPrefix is the prefix of the key of a template's row, which every change of the template or its versions writes.
-// The account follows.
+// RowPrefix is the key prefix of template rows, and is followed by the account ID. Every change to a template or its
+// versions writes the template's row.
 const RowPrefix = "launch.t"
 
 // Declaration declares the rows of this package.
@@ -59,7 +59,7 @@ type Template struct {
 	CreatedBy string
 	Default   int64
 	Versions  []int64  // ascending; never empty, because the default cannot be deleted
-	Last      int64    // the highest number ever given
+	Last      int64    // the highest version number ever assigned
 	Tags      tags.Set `json:"-"`
 
 	// The principals who last changed the default version, and who last made an older version the latest. Both may be
@@ -91,7 +91,7 @@ func NewService(store table.Store, sealer *iam.Sealer) *Service { return &Servic
 
 func versionName(id string, n int64) string { return string(keys.AppendUint64([]byte(id), uint64(n))) }
 
-// NameNotFound is the reason for a name that no template has.
+// NameNotFound is the error reason for an unknown template name.
 const NameNotFound errs.Reason = "InvalidLaunchTemplateName.NotFoundException"
 
 func find(v kv.View, r Ref) (Template, error) {
@@ -114,8 +114,8 @@ func find(v kv.View, r Ref) (Template, error) {
 // Latest returns the number of the newest version.
 func (t *Template) Latest() int64 { return t.Versions[len(t.Versions)-1] }
 
-// number returns the number of a version that exists. The name is a number, $Latest, or $Default, which is the same as
-// none.
+// number resolves a version name to an existing version number. The name is a number, $Latest or $Default. Empty means
+// $Default.
 func (t *Template) number(name string) (int64, error) {
 	switch n, _ := strconv.ParseInt(name, 10, 64); {
 	case name == "" || name == "$Default":
@@ -178,12 +178,12 @@ type Versions struct {
 	Ref   Ref      // the template; without an id and a name, all templates of the account
 	From  string   // without a template in Ref: the id of the first template
 	Names []string // numbers, $Latest or $Default; none means all
-	// Wanted is asked before a version is read.
+	// Wanted filters versions before they are read.
 	Wanted func(template string, number int64) bool
 }
 
-// EachVersion calls f with the selected versions, by the ids of their templates and the newest first, until f returns
-// false or an error.
+// EachVersion calls f with the selected versions, sorted by template id and then newest first, until f returns false or
+// an error.
 func (s *Service) EachVersion(ctx context.Context, sel Versions, f func(Template, Version) (bool, error)) error {
 	return s.store.View(ctx, func(v kv.View) error {
 		visit := func(t Template) (bool, error) {

@@ -16,7 +16,7 @@ const userData = "UserData"
 // storedVersion is the row of a Version.
 type storedVersion struct {
 	Version
-	// SealedUserData replaces the parameter UserData. Its context is the key of the row.
+	// SealedUserData is the encrypted UserData parameter. The row key is the encryption context.
 	SealedUserData []byte `json:",omitempty"`
 }
 
@@ -31,7 +31,7 @@ func (s *Service) putVersion(tx table.Tx, template string, v *Version) error {
 	return versions.Put(tx, name, &stored)
 }
 
-// readVersion reads a version that its template lists, and opens its user data.
+// readVersion reads a version that its template lists, and decrypts its user data.
 func (s *Service) readVersion(v kv.View, account, template string, number int64) (Version, error) {
 	name := versionName(template, number)
 	stored, err := versions.Get(v, account, name)

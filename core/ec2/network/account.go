@@ -7,12 +7,13 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// Account reads the networks of an account, and keeps them in memory until Release, so that no read can fail. Each read
-// includes all commits that the Service has applied. Lists are sorted by id, and records must not be changed.
+// Account is a read handle for an account's network resources. It pins them in memory until Release, so that no read
+// can fail. Each read includes all commits that the Service has applied. Lists are sorted by id, and records must not
+// be changed.
 type Account struct {
 	s      *Service
 	id     string
-	state  *state         // in which the account is pinned
+	state  *state         // the state in which the account was pinned
 	pinned *cachedAccount // nil if the Service keeps all accounts
 }
 
@@ -37,8 +38,9 @@ func (a *Account) Release() {
 	}
 }
 
-// rlock locks the memory for reading, and returns a state that has the account. A follower that has fallen behind
-// starts again with a new state. If the account cannot be loaded into that, the earlier state is the best there is.
+// rlock takes the read lock and returns a state in which the account is loaded. The Service replaces its state if it
+// falls behind the commit stream. If the account cannot be loaded into the new state, rlock falls back to the pinned
+// one.
 func (a *Account) rlock() *state {
 	if err := a.s.rlockLoaded(only(a.id)); err != nil {
 		return a.state
@@ -155,7 +157,7 @@ func (a *Account) EgressOnlyGateways() []*Gateway {
 	return recordsOf(egressOnlyTable(st), a.id)
 }
 
-// NATGateways returns the NAT gateways, including those that have ended within the last hour.
+// NATGateways returns the NAT gateways, including those that failed or were deleted within the last hour.
 func (a *Account) NATGateways() []*NATGateway {
 	st := a.rlock()
 	defer a.runlock()
@@ -218,7 +220,8 @@ func (a *Account) AttachedTo(instance string) []*Interface {
 	return slices.DeleteFunc(st.interfacesOf(instance), func(n *Interface) bool { return n.Account != a.id })
 }
 
-// InterfaceIDs returns the ids of the interfaces that the index x lists for the id of, in no order.
+// InterfaceIDs returns the unsorted ids of the interfaces in a security group, subnet or VPC. x selects the resource
+// type, and of is its id.
 func (a *Account) InterfaceIDs(x InterfaceIndex, of string) (all []string) {
 	st := a.rlock()
 	defer a.runlock()
@@ -242,7 +245,8 @@ func (a *Account) GroupIDs(vpc string) []string {
 	return slices.Collect(st.inVPC.groups.ids(vpc))
 }
 
-// Holders returns the ids of the instances that some interfaces are attached to. It may return an id several times.
+// Holders returns the ids of the instances that the given interfaces are attached to. It may return an id several
+// times.
 func (a *Account) Holders(interfaces ...string) []string {
 	all := make([]string, 0, len(interfaces))
 	for _, id := range interfaces {
@@ -261,7 +265,7 @@ func (a *Account) PrefixListUsers(id string) (users []string) {
 	return slices.DeleteFunc(users, func(user string) bool { return !st.listUsers.has(id, user) })
 }
 
-// The reads below take records, or their ids, that other reads of the Account have returned.
+// The arguments of the methods below must be records or ids returned by other methods of this Account.
 
 // ACLAssociations returns the subnets that an ACL is associated with.
 func (a *Account) ACLAssociations(acl string) []*Subnet {

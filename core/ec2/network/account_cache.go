@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// maxWeight is the most that an account counts for in Config.CachedRecords. The quota record-bytes limits the excess.
+// maxWeight caps how much one account counts toward Config.CachedRecords. The record-bytes quota bounds the memory of
+// larger accounts.
 const maxWeight = 8192
 
 // accountCache tracks which accounts' rows are loaded into a state. Once loaded, an account has all its rows there, as
@@ -32,7 +33,7 @@ type ownedTable interface {
 	ownerOf(id string) string
 }
 
-// ownedTables returns the tables that are loaded by account, except for that of the interfaces.
+// ownedTables returns the tables that are loaded by account, except the interface table.
 func ownedTables(st *state) map[byte]ownedTable {
 	all := map[byte]ownedTable{}
 	for tag, t := range st.byTag {
@@ -69,7 +70,8 @@ func newAccountCache(s *Service, st *state) *accountCache {
 		st.byTag[tag] = cachedKind{c, tag}
 	}
 	st.frontends.owner, st.oldLists.owner = func(f *Frontend) string { return f.Account }, st.prefixLists.owner
-	// The rows of names and rules have no account. The names are derived from the groups, and no call reads the rules.
+	// Group name rows and rule rows have no account field, so ignore them. Names are derived from the security groups
+	// instead, and nothing reads the rule rows.
 	delete(st.byTag, tagName)
 	delete(st.byTag, tagRule)
 	st.groups.link = func(g *Group, id string) {
@@ -83,7 +85,7 @@ func newAccountCache(s *Service, st *state) *accountCache {
 	return c
 }
 
-// cachedKind passes the commits of one kind of row to the cache.
+// cachedKind is the rowSink for one row type. It forwards committed changes to the cache.
 type cachedKind struct {
 	c   *accountCache
 	tag byte
@@ -102,7 +104,7 @@ func (c *accountCache) follows(accounts [2]string) bool {
 	return c.Follows(accounts[0]) || c.Follows(accounts[1])
 }
 
-// weigh returns the weight of a record and the accounts that it counts for. An absent record weighs nothing.
+// weigh returns a record's cache cost and the accounts charged for it. A missing record costs 0.
 func (c *accountCache) weigh(tag byte, id string) (int, [2]string) {
 	if tag == tagInterface {
 		if k := c.st.nics.find(id); k != 0 {
@@ -168,21 +170,23 @@ func (c *accountCache) lacks(account string) bool {
 	return a == nil && account != ""
 }
 
+// drop evicts an account's records from the state.
 func (c *accountCache) drop(a *cachedAccount) {
 	for _, k := range slices.Backward(slices.Clone(c.st.nics.ofAccount.of(a.ID).slots)) {
 		c.st.nics.removeSlot(k)
 	}
 	for tag := range c.tables {
 		for _, id := range slices.Backward(c.idsOf(tag, a.ID)) {
-			if _, accounts := c.weigh(tag, id); !c.follows(accounts) { // the other side of a peering may stay
+			// Keep a peering whose other account is still cached.
+			if _, accounts := c.weigh(tag, id); !c.follows(accounts) {
 				c.remove(tag, id)
 			}
 		}
 	}
 }
 
-// merge adds the result of readAccount, and returns the weight of the account. The state has followed the account since
-// the load began, and those commits have precedence.
+// merge adds the result of readAccount, and returns the weight of the account. Commits applied since the load began
+// take precedence over rows.
 func (c *accountCache) merge(account string, rows []storedRow, missed []kv.Event) (int, error) {
 	deleted := map[string]bool{}
 	for _, ev := range missed {
@@ -212,8 +216,7 @@ type owners func(*state) []string
 
 func only(account string) owners { return func(*state) []string { return []string{account} } }
 
-// rlockLoaded locks s.mu for reading at a moment when the state has the rows of some accounts. The lock is held
-// after an error too.
+// rlockLoaded loads the needed accounts and read-locks s.mu. It returns with the lock held, even on error.
 func (s *Service) rlockLoaded(needed owners) error {
 	for s.mu.RLock(); s.mu.state.cache != nil; {
 		c, accounts := s.mu.state.cache, needed(s.mu.state)
@@ -232,8 +235,8 @@ func (s *Service) rlockLoaded(needed owners) error {
 	return nil
 }
 
-// readAccount reads the rows that an account had when its load began, as far as they still exist; later rows come with
-// their commits. It returns once the state includes all that was read.
+// readAccount reads the rows that an account had when its load began and that still exist. Newer rows arrive through
+// the commit stream. It returns once the state has caught up with the snapshot it read.
 func readAccount(ctx context.Context, s *Service, account string) ([]storedRow, error) {
 	defaults, err := s.conf.Replica.Get(ctx, kv.Control, rowKey(tagDefaults, account))
 	if errors.Is(err,
@@ -242,7 +245,7 @@ func readAccount(ctx context.Context, s *Service, account string) ([]storedRow, 
 	} else if err != nil {
 		return nil, err
 	}
-	// The index comes first, because it must not lack a row that is deleted only after the snapshot.
+	// Read the index before taking the snapshot. Otherwise it could miss a row that was deleted after the snapshot.
 	names, err := listed(ctx, s, termAccount+account)
 	if err != nil {
 		return nil, err
@@ -252,7 +255,7 @@ func readAccount(ctx context.Context, s *Service, account string) ([]storedRow, 
 		return nil, err
 	}
 	defer v.Close()
-	var holders []string // every interface has a private address, so the rows of the addresses serve as their index
+	var holders []string // interfaces, found through their private address rows
 	for _, name := range names {
 		if name[0] != tagSubnet {
 			continue

@@ -14,7 +14,7 @@ const (
 	reservedHigh = 1
 )
 
-// usable returns how many addresses of a subnet interfaces can have.
+// usable returns the number of assignable addresses in a subnet.
 func usable(p netip.Prefix) int { return 1<<(32-p.Bits()) - reservedLow - reservedHigh }
 
 // reserved reports whether the address a of the subnet p is reserved.

@@ -6,7 +6,7 @@ const (
 	Detaching = "detaching" // the interface carries no packets any more
 )
 
-// IsDetaching reports whether the interface is being taken from its instance.
+// IsDetaching reports whether the interface is being detached from its instance.
 func (n *Interface) IsDetaching() bool { return n.Attachment != nil && n.Attachment.State == Detaching }
 
 // SetAttachmentState sets the state of an attachment: [Detaching], or "" for one that is complete. It does nothing if

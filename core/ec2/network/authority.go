@@ -8,6 +8,7 @@ import (
 	tables "github.com/aureole-cloud/aureole/core/resource/table"
 )
 
+// authority declares the network rows that can grant access, such as cross-account peerings and security groups.
 func authority() []tables.AuthorityRows {
 	prefix := func(tag byte) string { return string(rowKey(tag, "")) }
 	peerings := tables.AuthorityOf(prefix(tagPeering), schema, func(id string, p *Peering) []tables.Authority {

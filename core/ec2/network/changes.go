@@ -2,8 +2,8 @@ package network
 
 // Baseline describes the desired state that a host last computed. The zero value means that there is none.
 type Baseline struct {
-	Version uint64 // the [Service.Version] from before that derivation
-	Moved   []Key  // the endpoints that have since come to any host, or left one
+	Version uint64 // [Service.Version] just before that computation
+	Moved   []Key  // instances or unattached interfaces that have since joined or left any host
 }
 
 // stale returns a function that reports whether the desired state of a VPC may have changed since b.
@@ -31,7 +31,7 @@ func (st *state) withPeers(vpc string, f func(vpc string)) {
 // markChanged records a version for the VPCs whose desired state depends on a row. Call it before and after the row
 // changes.
 func (st *state) markChanged(key []byte, version uint64) {
-	if st.cache != nil { // such a state serves no host
+	if st.cache != nil { // hosts never use the account cache
 		return
 	}
 	mark := func(vpc string) {
@@ -77,7 +77,7 @@ func (st *state) markChanged(key []byte, version uint64) {
 		mark(orZero(st.nats, id).VPC)
 	case tagFrontend:
 		mark(orZero(st.frontends, id).VPC)
-	default: // such rows seldom change
+	default: // other rows seldom change, so invalidate all VPCs
 		st.allChanged = version
 	}
 }

@@ -40,7 +40,8 @@ func (s *Service) DesiredFor(ctx context.Context, host string, endpoints iter.Se
 	return s.DesiredSince(ctx, host, endpoints, Baseline{})
 }
 
-// DesiredSince is like DesiredFor, but derives only the VPCs that may have changed since a call that has succeeded.
+// DesiredSince is like DesiredFor, but derives only the VPCs that may have changed since the successful call described
+// by since.
 func (s *Service) DesiredSince(
 	ctx context.Context, host string, endpoints iter.Seq[string], since Baseline,
 ) (Desired, error) {
@@ -57,8 +58,8 @@ func (s *Service) DesiredSince(
 	return d, err
 }
 
-// desiredFor returns the network of a host without the public addresses that the host has not claimed, and those
-// addresses.
+// desiredFor returns a host's desired network. Public addresses that the host has not yet claimed are omitted and
+// returned in unclaimed.
 func (s *Service) desiredFor(
 	host string, endpoints iter.Seq[string], since Baseline,
 ) (d Desired, unclaimed []netip.Addr) {

@@ -13,8 +13,8 @@ func (a *Account) ClassicGroup(vpc string) string {
 	return orZero(st.names, groupName(vpc, ClassicGroupName)).ID
 }
 
-// EnsureClassicGroup is like [Account.ClassicGroup], but creates a missing group, which admits everybody to some TCP
-// ports. A group that exists keeps its rules.
+// EnsureClassicGroup is like [Account.ClassicGroup], but creates the group if it is missing, with the given TCP ports
+// open to 0.0.0.0/0. A group that exists keeps its rules.
 func (tx *Tx) EnsureClassicGroup(vpc string, ports []int) (id string, err error) {
 	err = tx.locked(func() error {
 		if id = orZero(tx.state().names, groupName(vpc, ClassicGroupName)).ID; id != "" {

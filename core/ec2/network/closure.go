@@ -72,7 +72,7 @@ func (s *Service) survey(_ context.Context, account string, to *closure.Inventor
 }
 
 // removeAccount deletes the records that hold addresses or concern other accounts, and the counters whose keys do not
-// name the account. The declaration covers the other rows.
+// name the account. The other rows are deleted generically, based on the package's table declaration.
 func (s *Service) removeAccount(ctx context.Context, account string) (done bool, _ error) {
 	if _, err := s.commitAll(ctx, account, (*Tx).removeSome); err != nil {
 		return false, err
@@ -97,7 +97,7 @@ func (s *Service) removeAccount(ctx context.Context, account string) (done bool,
 	return true, nil
 }
 
-// removeSome deletes the given records of the first kind that the account still has.
+// removeSome deletes up to recordsPerCommit of the account's records, all of the first resource type that has any left.
 func (tx *Tx) removeSome() {
 	st, account := tx.state(), tx.account
 	var nics []string

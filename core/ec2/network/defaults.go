@@ -84,8 +84,8 @@ func (tx *Tx) createDefaultVPCRows(id string) error {
 
 func anywhere4() netip.Prefix { return netip.PrefixFrom(netip.IPv4Unspecified(), 0) }
 
-// createVPCRows creates a VPC with what every VPC has: a main route table, a default ACL, a default security group and
-// the account's default DHCP options.
+// createVPCRows creates a VPC with a main route table, a default ACL, a default security group and the account's
+// default DHCP options.
 func (tx *Tx) createVPCRows(id string, spec VPCSpec, isDefault bool) (*VPC, error) {
 	st := tx.state()
 	if isDefault {

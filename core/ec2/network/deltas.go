@@ -6,8 +6,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// journal lists the latest versions of the network, as long as they have only replaced groups, ACLs and route tables.
-// Entry k holds the ids of the records that version base+k+1 has replaced.
+// journal records the latest run of network versions that replaced only security groups, ACLs and route tables, so that
+// hosts can update incrementally. Entry k holds the ids replaced by version base+k+1.
 type journal struct {
 	base    uint64
 	entries [][]string
@@ -17,14 +17,14 @@ type journal struct {
 const maxJournal = 1024
 
 // classify returns the groups, ACLs and route tables that a commit is about to replace, and whether it changes anything
-// further that hosts use.
+// else that hosts use.
 func (st *state) classify(ev kv.Event) (replaced []string, further bool) {
 	row := func(key, value []byte) {
 		switch tag, id, ok := splitRow(key); {
 		case !ok, tag == tagCounter, tag == tagRule:
 		case value != nil && (tag == tagGroup || tag == tagACL || tag == tagTable):
 			replaced = append(replaced, id)
-		case value != nil && tag == tagPrefixList: // written again by each rule and route that begins to use it
+		case value != nil && tag == tagPrefixList: // rewritten unchanged whenever a rule or route starts to use it
 			l, err := st.prefixLists.decode(value)
 			further = further || err != nil || !slices.Equal(l.Entries, st.prefixListEntries(id))
 		default:
@@ -40,7 +40,7 @@ func (st *state) classify(ev kv.Event) (replaced []string, further bool) {
 	return replaced, further
 }
 
-// note records the result of classify for the commit that has made a version.
+// note appends a version with its result from classify. If further is set, it resets the journal.
 func (j *journal) note(version uint64, replaced []string, further bool) {
 	if j.entries = append(j.entries, replaced); further {
 		*j = journal{base: version}
@@ -70,8 +70,9 @@ func (d *Delta) NamedGroup(v *DesiredVPC, id string) (DesiredGroup, bool) {
 	return DesiredGroup{}, false
 }
 
-// DeltasSince returns, by VPC, what has changed after a [Service.Version]. It returns false if anything else has
-// changed too, or if the version is too old. Its cost does not depend on the size of the VPCs.
+// DeltasSince returns, by VPC, the security groups, ACLs and route tables changed since a [Service.Version]. It returns
+// false if anything else has changed too, or if the version is too old. Its cost does not depend on the size of the
+// VPCs.
 func (h HostView) DeltasSince(version uint64) (map[string]*Delta, bool) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()

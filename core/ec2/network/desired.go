@@ -15,7 +15,7 @@ import (
 type Desired struct {
 	Index kv.Index // the commit of the metadata store that it reflects
 	VPCs  []DesiredVPC
-	// Unchanged lists, in no order, the further VPCs of the host, which [Service.DesiredSince] has left out.
+	// Unchanged lists the host's other VPCs, which [Service.DesiredSince] skipped. It is unsorted.
 	Unchanged []string
 	// Public maps the public addresses on other hosts, of all VPCs, to those hosts. [HostView.AddRemote] sets it.
 	Public map[netip.Addr]netip.Addr
@@ -33,7 +33,7 @@ type DesiredVPC struct {
 	Peerings   []DesiredPeering
 	FlowLogs   []*FlowLog // flow logs that cover any of Interfaces
 
-	InterfaceEndpoint string                // the id of the oldest one that has an interface, if any
+	InterfaceEndpoint string                // id of the oldest interface endpoint that has an interface, if any
 	Endpoints         map[netip.Addr]string // the ids of all interface endpoints, by their addresses
 }
 
@@ -92,7 +92,7 @@ type DesiredGroup struct {
 	// Rules holds the security group's rules, with a rule for each entry of a prefix list. A group of another VPC has
 	// none.
 	Rules   []Rule
-	Members []netip.Addr // the keys of all its interfaces, also of those on other hosts; sorted
+	Members []netip.Addr // sorted addresses of its interfaces on all hosts; see Interface.AppendKeys
 }
 
 // SameShape reports whether d and o have the same VPC, subnets and routes.
@@ -143,7 +143,8 @@ func (s *Service) Desired(interfaces []string) (Desired, error) {
 	return s.desired(byVPC, maps.Keys(byVPC), nics.record), nil
 }
 
-// desired derives some VPCs. byVPC holds the host's interfaces in those VPCs and their peers. The caller holds s.mu.
+// desired computes the desired state of the given VPCs. byVPC holds the host's interfaces in those VPCs and their
+// peers. The caller holds s.mu.
 func (s *Service) desired(byVPC map[string][]slot, vpcs iter.Seq[string], record func(slot) *Interface) Desired {
 	st := s.mu.state
 	for _, slots := range byVPC {
@@ -181,8 +182,8 @@ func (st *state) desiredSubnets(vpc *VPC) (all []DesiredSubnet) {
 	return all
 }
 
-// desiredRoutes returns one route for each destination. As in AWS, a route of its own precedes an entry of a prefix
-// list.
+// desiredRoutes returns one route for each destination. As in AWS, an explicit CIDR route takes precedence over a
+// prefix list entry.
 func (st *state) desiredRoutes(t *RouteTable) []DesiredRoute {
 	all, taken := make([]DesiredRoute, 0, len(t.Routes)), make(map[netip.Prefix]bool, len(t.Routes))
 	for k, r := range t.Routes {
@@ -266,6 +267,7 @@ func (st *state) prefixListEntries(id string) []PrefixListEntry {
 	return nil
 }
 
+// desiredGroups returns the security groups of the host's interfaces in v, and the groups that their rules refer to.
 func (st *state) desiredGroups(v *DesiredVPC) []DesiredGroup {
 	want := map[string]struct{}{}
 	for _, nic := range v.Interfaces {
@@ -313,6 +315,7 @@ func (st *state) peeredMembers(peerings []DesiredPeering, g *Group) []netip.Addr
 	return members
 }
 
+// desiredRules returns a security group's rules, with each prefix list expanded to one rule per entry.
 func (st *state) desiredRules(g *Group) (rules []Rule) {
 	if !slices.ContainsFunc(g.Rules, func(r Rule) bool { return r.PrefixList != "" }) {
 		return g.Rules

@@ -9,17 +9,17 @@
 //     is absent.
 //   - A public address gets a new owner only after every host that had it has removed it, or was removed from the
 //     cluster.
-//   - A request is refused if hosts would refuse its result. Both use the checks of netfw/constraint.
+//   - A request is rejected if hosts could not apply its result. Both sides use the checks in netfw/constraint.
 //   - Nothing can be deleted while it is in use, even if requests race: the same commits count the users of each
 //     resource.
 //   - The default VPC (172.31.0.0/16) of an account is created once, on the account's first request.
-//   - Reads use only memory. A watch keeps that cache up to date, and it includes a change of this Service when
-//     the call returns. The returned records are shared and must not be changed. Interfaces are kept in a compact form,
-//     so two reads return the same pointer only for an interface that [Service.DesiredFor] has returned.
-//   - With Config.CachedRecords, the copy has the accounts that were used lately, and the addresses from the pools. A
+//   - Reads use only memory. A watch keeps that cache up to date, and it includes a change made through this Service by
+//     the time the call returns. The returned records are shared and must not be changed. Interfaces are kept in a
+//     compact form, so two reads return the same pointer only for an interface that [Service.DesiredFor] has returned.
+//   - With Config.CachedRecords, the cache holds only the recently used accounts, and the addresses from the pools. A
 //     call for another account first loads that account, and gives the same result; [Service.Account] fails if it
-//     cannot. A look-up by id, a sweep and a placement read single rows and load no account. A call loads a further
-//     account only across a peering that this account has requested or accepted.
+//     cannot. A look-up by id, a cleanup sweep and a host assignment read single rows and load no account. A call loads
+//     a further account only across a peering that this account has requested or accepted.
 //   - Quotas ([Limits]) are checked before a change, and by its commit if concurrent requests could exceed them.
 //
 // # For core/ec2/compute: interfaces in the commit of an instance

@@ -152,7 +152,7 @@ func (tx *Tx) checkMappable(e *ElasticIP, nic *Interface) error {
 func (tx *Tx) requireGateway(vpc string) error {
 	st := tx.state()
 	for gateway := range st.inVPC.gateways.ids(vpc) {
-		read(tx, st.gateways, gateway) // may be detached meanwhile
+		read(tx, st.gateways, gateway) // fail the commit if the gateway is detached concurrently
 	}
 	if st.inVPC.gateways.count(vpc) == 0 {
 		return fail(GatewayNotAttached, "Network %s is not attached to any internet gateway", vpc).On(vpc)

@@ -5,7 +5,7 @@ import "github.com/aureole-cloud/aureole/core/base/errs"
 // Error reasons: EC2's error codes. The codes for ids, such as InvalidVpcID.NotFound, are made by notFound and checkID.
 const (
 	DependencyViolation errs.Reason = "DependencyViolation" // the resource is in use
-	// it is a default group, a main route table or a default ACL
+	// The resource is a default security group, a main route table or a default ACL.
 	CannotDelete    errs.Reason = "CannotDelete"
 	OperationDenied errs.Reason = "OperationNotPermitted"
 	IncorrectState  errs.Reason = "IncorrectState"

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// Exclusions holds the addresses that machines of the operator have. Neither such an IPv4 address nor an IPv6 block
-// with such an address is given out. It is safe for concurrent use.
+// Exclusions holds the addresses of the operator's machines. These IPv4 addresses, and the IPv6 blocks that contain
+// these IPv6 addresses, are never allocated. It is safe for concurrent use.
 type Exclusions struct {
 	first atomic.Pointer[map[netip.Addr]bool] // IPv4 addresses, and the first addresses of IPv6 blocks
 }

@@ -77,7 +77,7 @@ func (tx *Tx) createFlowLog(kind ids.Kind, l *FlowLog) (err error) {
 		"The maximum number of flow logs has been reached.")
 }
 
-// DeleteFlowLogs deletes all of some flow logs, or none.
+// DeleteFlowLogs deletes the given flow logs atomically.
 func (s *Service) DeleteFlowLogs(ctx context.Context, account string, list []string) error {
 	return s.change(ctx, "network.DeleteFlowLogs", account, func(tx *Tx) error {
 		for _, id := range slices.Compact(slices.Sorted(slices.Values(list))) {
@@ -105,8 +105,8 @@ func (tx *Tx) dropFlowLogsOf(resource string) {
 	}
 }
 
-// ReportFlowLog records why a file of a flow log was refused. An empty failure means that a file was stored. Report
-// commits nothing if the record says the same, or is gone.
+// ReportFlowLog records a flow log's latest delivery error. An empty failure means success. It commits nothing if the
+// status is unchanged or the flow log was deleted.
 func (s *Service) ReportFlowLog(ctx context.Context, id, failure string) error {
 	return commitRows(ctx, s, "network.ReportFlowLog", []string{rowName(tagFlowLog, id)}, func(tx *Tx) error {
 		if l := *cmp.Or(read(tx, tx.state().flowLogs, id), &FlowLog{}); l.ID != "" && l.Failure != failure {

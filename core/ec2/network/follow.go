@@ -12,7 +12,8 @@ func (s *Service) load(it kv.Iterator, index kv.Index) error {
 	st, skipped := newState(), func(tag byte) bool { return tag == tagPrivate || tag == tagCounter }
 	if s.conf.CachedRecords > 0 {
 		st.cache = newAccountCache(s, st)
-		skipped = func(tag byte) bool { return tag != tagPublic && tag != tagIPv6Block } // the pools limit these
+		// The pool sizes bound the number of these rows.
+		skipped = func(tag byte) bool { return tag != tagPublic && tag != tagIPv6Block }
 	}
 	for ok := it.First(); ok; {
 		if key := it.Key(); len(key) > len(RowPrefix) && skipped(key[len(RowPrefix)]) {
@@ -98,7 +99,7 @@ func (s *Service) commit(ctx context.Context, op, account string, prepare func()
 	return commitWith(ctx, s, op, account, only(account), prepare, decide)
 }
 
-// changeWithPeers is like change, for a decision that also reads the rows of the accounts that peers returns.
+// changeWithPeers is like change, for a decide function that also reads the rows of the accounts that peers returns.
 func changeWithPeers(ctx context.Context, s *Service, op, account string, peers owners, decide func(*Tx) error) error {
 	if err := s.Ensure(ctx, account); err != nil {
 		return err

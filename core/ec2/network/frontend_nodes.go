@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Nodes returns a new slice with a node for each of f.Interfaces.
+// Nodes returns the load balancer's nodes in a new slice. A node is one of f.Interfaces with the host assigned to it.
 func (f *Frontend) Nodes() []FrontendNode {
 	all := make([]FrontendNode, len(f.Interfaces))
 	for k, id := range f.Interfaces {
@@ -30,7 +30,7 @@ func (f *Frontend) WithNodes(nodes []FrontendNode) *Frontend {
 	return &c
 }
 
-// Hosts returns the distinct hosts that are to serve the load balancer, in the order of their interfaces. f may be nil.
+// Hosts returns the distinct hosts assigned to the load balancer, in the order of their interfaces. f may be nil.
 func (f *Frontend) Hosts() (all []string) {
 	if f == nil {
 		return nil
@@ -43,7 +43,7 @@ func (f *Frontend) Hosts() (all []string) {
 	return all
 }
 
-// Reporter returns the host whose health checks are stored. Each host steers its traffic by checks of its own.
+// Reporter returns the host whose health check results are stored. Every host routes traffic by its own checks.
 func (f *Frontend) Reporter() (host string) {
 	for _, n := range f.Nodes() {
 		if n.Serves() {
@@ -54,10 +54,11 @@ func (f *Frontend) Reporter() (host string) {
 	return host
 }
 
-// Serves reports whether the node's host has reported that all is in effect.
+// Serves reports whether the node's host has reported that it has applied the configuration.
 func (n FrontendNode) Serves() bool { return n.Host != "" && n.ServedBy == n.Host && n.Failure == "" }
 
-// frontendTimeout is how long a new frontend may lack a host, which may still be starting, before it counts as failed.
+// frontendTimeout is how long a new load balancer may wait for a host, which may still be starting, before it is
+// reported as failed.
 const frontendTimeout = 15 * time.Second
 
 // State returns ELBv2's code for the state of the load balancer (provisioning, active, active_impaired or failed), and
@@ -100,9 +101,9 @@ func (s *Service) PlaceFrontend(ctx context.Context, observed *Frontend, hosts .
 	return s.replaceFrontend(ctx, "network.PlaceFrontend", observed, observed.withHosts(hosts))
 }
 
-// ReportFrontend records that a host serves its nodes of a frontend, or else the failure, in words for the owner.
-// withdrawn has the new values of FrontendNode.Withdrawn, by interface. ReportFrontend does nothing if all that is
-// known, or if the frontend has changed since it was observed.
+// ReportFrontend records that a host serves its nodes of a frontend, or else failure, a user-facing message. withdrawn
+// has the new values of FrontendNode.Withdrawn, by interface. ReportFrontend does nothing if the record is up to date,
+// or if the frontend has changed since it was observed.
 func (s *Service) ReportFrontend(
 	ctx context.Context, observed *Frontend, host, failure string, withdrawn map[string]bool,
 ) error {

@@ -17,15 +17,16 @@ const FrontendRowPrefix = RowPrefix + string(tagFrontend)
 // BalancerRequester is the requester of the interfaces of load balancers.
 const BalancerRequester = "amazon-elb"
 
-// FrontendSpec holds the parameters of a frontend. ID, Description and Internal cannot change.
+// FrontendSpec holds the parameters of a frontend: a load balancer's network interfaces and addresses. ID, Description
+// and Internal cannot change.
 type FrontendSpec struct {
 	ID          string // ID of the load balancer: app/NAME/HEX, net/NAME/HEX or classic/NAME/HEX
 	Description string // description of the interfaces, such as "ELB app/NAME/HEX"
 	Internal    bool   // the interfaces get no public IPv4 addresses
 	Dualstack   bool   // each interface also has an IPv6 address
 	Subnets     []FrontendSubnet
-	// Groups are the ids of security groups. Without any, a network load balancer admits everybody, and the other types
-	// get the VPC's default group.
+	// Groups are the ids of security groups. Without any, a network load balancer allows all traffic, and the other
+	// types get the VPC's default group.
 	Groups []string
 	// ZoneAffinity is the percentage of DNS responses to guests that have only the addresses in the guest's zone.
 	ZoneAffinity int
@@ -35,7 +36,7 @@ type FrontendSpec struct {
 type FrontendSubnet struct {
 	ID         string
 	Address    netip.Addr // the private address; invalid means any free one
-	IPv6       netip.Addr // likewise
+	IPv6       netip.Addr // invalid means any free one
 	Allocation string     // an Elastic IP; empty means an automatic public address
 }
 
@@ -86,7 +87,8 @@ func (tx *Tx) PutFrontend(spec FrontendSpec) (all []*Interface, err error) {
 			}
 			update(tx, st.interfaces, nic.ID, nic)
 		}
-		create(tx, st.frontends, f.ID, f.WithNodes(f.Nodes())) // keeps the condition on a row that was read
+		// Also works for an existing row: the condition from read is kept.
+		create(tx, st.frontends, f.ID, f.WithNodes(f.Nodes()))
 		return nil
 	})
 	return all, err
@@ -141,7 +143,7 @@ func (tx *Tx) DeleteFrontend(id string) error {
 		st := tx.state()
 		f := read(tx, st.frontends, id)
 		if f == nil {
-			tx.row(tagFrontend, id).cond = condAbsent // the memory may lag behind the caller's view
+			tx.row(tagFrontend, id).cond = condAbsent // the cache may lag behind the caller's view
 			return nil
 		}
 		for _, nic := range f.Interfaces {
@@ -168,7 +170,7 @@ func (st *state) indexFrontend(f *Frontend, edit func(x index, key, id string)) 
 	edit(st.frontendNames, f.label(), f.ID)
 }
 
-// CountFrontendsOn returns the number of frontends that a host is to serve.
+// CountFrontendsOn returns the number of frontends assigned to a host.
 func (s *Service) CountFrontendsOn(ctx context.Context, host string) (int, error) {
 	found, err := listedAt(ctx, s, string(tagFrontend)+termOn, host, func(st *state) index {
 		return st.frontendsOn
@@ -193,8 +195,8 @@ func (s *Service) InFrontendDomain(name string) bool {
 
 // ResolveFrontend returns the addresses of the load balancer with a DNS name, which is in lower case and has no final
 // dot. As in AWS, the name of an internal load balancer resolves to its private addresses for everybody who knows the
-// name. A host that lacks some of the load balancer's interfaces in its share gets no address. zone is that of the
-// client, or empty.
+// name. A host whose partial metadata replica lacks any of the load balancer's interfaces gets no address. zone is the
+// client's zone, or empty.
 func (s *Service) ResolveFrontend(ctx context.Context, name, zone string) (all []netip.Addr, _ error) {
 	label, domain, _ := strings.Cut(name, ".")
 	if domain != s.conf.frontendDomain() {
@@ -219,8 +221,9 @@ func (s *Service) ResolveFrontend(ctx context.Context, name, zone string) (all [
 	return all, err
 }
 
-// published returns the interfaces for a DNS response to a client in a zone: those that are served and not withdrawn,
-// if there are any.
+// published returns the interfaces to list in a DNS response for a client in zone. It prefers those that are served and
+// not withdrawn, then those that are served, and falls back to all. With ZoneAffinity it may return only the one in
+// zone.
 func (f *Frontend) published(zone string) []string {
 	var served, healthy []string
 	for k, n := range f.Nodes() {
@@ -245,6 +248,7 @@ func (f *Frontend) published(zone string) []string {
 	return f.Interfaces
 }
 
+// replaceFrontend stores f, unless its nodes are unchanged or the stored record no longer equals observed.
 func (s *Service) replaceFrontend(ctx context.Context, op string, observed, f *Frontend) error {
 	if slices.Equal(f.Nodes(), observed.Nodes()) {
 		return nil

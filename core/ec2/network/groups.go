@@ -165,7 +165,7 @@ func (tx *Tx) createGroupRows(g *Group) {
 	}
 }
 
-// refer adds n to the number of references from rules of one group to another group of its VPC.
+// refer adds n to the reference count of the security group that r names, if that is another group in the same VPC.
 func (tx *Tx) refer(from string, r *Rule, n int64) {
 	if r.Group != "" && r.Group != from && r.GroupVPC == "" {
 		tx.use(r.Group, n)
@@ -277,7 +277,7 @@ type RuleChange struct {
 	Spec RuleSpec
 }
 
-// ModifyRules replaces the content of rules, of all of them or of none. The rules keep their ids and directions.
+// ModifyRules atomically replaces the content of the given rules. The rules keep their ids and directions.
 func (s *Service) ModifyRules(ctx context.Context, account, id string, changes []RuleChange) error {
 	specs := make([]RuleSpec, len(changes))
 	for i := range changes {

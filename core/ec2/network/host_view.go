@@ -47,7 +47,7 @@ func (h HostView) Frontends() []*Frontend {
 	return pick(h.mu.state.frontends, maps.Keys(h.mu.state.frontends.rows))
 }
 
-// FrontendsOn returns the frontends that a host is to serve, sorted by ID.
+// FrontendsOn returns the frontends assigned to a host, sorted by ID.
 func (h HostView) FrontendsOn(host string) []*Frontend {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -61,7 +61,7 @@ func (h HostView) Locate(vpc string, a netip.Addr) (zone string, _ *Interface) {
 	return h.mu.state.locate(vpc, a)
 }
 
-// NATGateways returns the NAT gateways that have not ended, in no order.
+// NATGateways returns the NAT gateways that are neither deleted nor failed, in no order.
 func (h HostView) NATGateways() (all []*NATGateway) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()

@@ -12,15 +12,15 @@ import (
 
 // No address may belong to two interfaces, whether by itself or as a part of a delegated prefix.
 //
-//   - An IPv4 prefix has the rows of its 16 addresses.
-//   - An IPv6 prefix has one row, that of its constraint.PrefixKey. The first /80 of a subnet is never delegated, and
-//     automatic addresses come from there, so that launches do not conflict. Every assignment outside that /80
-//     rewrites the subnet, so that such assignments are decided one at a time.
+//   - An IPv4 prefix takes one row for each of its 16 addresses.
+//   - An IPv6 prefix takes one row, under its constraint.PrefixKey. The first /80 of a subnet is never delegated, and
+//     automatic addresses come from there, so that launches do not conflict. Every assignment outside that /80 rewrites
+//     the subnet, so that such assignments are serialized.
 
 // delegatedIPv4Bits is the length of an IPv4 prefix that is delegated to an interface.
 const delegatedIPv4Bits = 28
 
-// ExtraAddresses requests IPv6 addresses and for delegated prefixes, each either explicitly or by count.
+// ExtraAddresses requests IPv6 addresses and delegated prefixes, each either explicitly or by count.
 type ExtraAddresses struct {
 	IPv6                             []netip.Addr
 	IPv6Count                        *int           // nil on a new interface means the subnet's default
@@ -28,7 +28,7 @@ type ExtraAddresses struct {
 	IPv4PrefixCount, IPv6PrefixCount int
 }
 
-// ParseExtraAddresses parses named addresses and prefixes.
+// ParseExtraAddresses parses explicitly requested addresses and prefixes.
 func ParseExtraAddresses(ipv6, ipv4Prefixes, ipv6Prefixes []string) (x ExtraAddresses, err error) {
 	for _, text := range ipv6 {
 		a, err := netip.ParseAddr(text)
@@ -191,7 +191,7 @@ func (tx *Tx) takeIPv6(sub *Subnet, nic *Interface, a netip.Addr) error {
 	return nil
 }
 
-// rowsOfPrefix returns the addresses whose rows a delegated prefix has.
+// rowsOfPrefix returns the addresses whose rows are written to allocate a delegated prefix.
 func rowsOfPrefix(p netip.Prefix) (all []netip.Addr) {
 	if p.Addr().Is6() {
 		return []netip.Addr{constraint.PrefixKey(p.Addr())}

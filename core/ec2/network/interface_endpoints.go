@@ -8,9 +8,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/opt"
 )
 
-// With private DNS, all services have one address in a VPC, so only a request tells which interface endpoint it is for.
-// Hosts therefore let all guests connect, there and at the addresses of the endpoints' interfaces. The node that serves
-// a request applies the groups and ACLs of those interfaces.
+// With private DNS, all services share one address in a VPC, so the interface endpoint is known only once a request
+// arrives. Hosts therefore let all guests connect to that address and to the endpoints' own addresses. The node that
+// serves the request enforces the endpoint's security groups and network ACLs.
 
 // EndpointDomain is the domain after the ID in an interface endpoint's DNS name.
 const EndpointDomain = ".vpce.internal"
@@ -24,7 +24,8 @@ const endpointPort = 443
 // EndpointServices returns the signing names of the services that can have interface endpoints.
 func EndpointServices() []string {
 	return []string{
-		"ec2messages", "ssmmessages", // not implemented, but modules create them together with the ssm endpoint
+		// Not implemented, but infrastructure modules create them together with the ssm endpoint.
+		"ec2messages", "ssmmessages",
 
 		"acm", "autoscaling", "cloudformation", "cloudtrail", "dlm", "ebs", "ec2", "elasticloadbalancing", "iam", "kms",
 		"logs", "monitoring", "organizations", "rbin", "route53", "s3", "secretsmanager", "sns", "sqs", "ssm", "sts",
@@ -149,9 +150,9 @@ func (st *state) endpointAddresses(vpc *VPC) map[netip.Addr]string {
 	return all
 }
 
-// InterfaceEndpoint returns the id of the endpoint that takes a guest's requests to a service, or "". admitted reports
-// whether the groups and the ACL of one of the endpoint's interfaces let the guest's connection pass. direct is the
-// endpoint to whose own address the guest has connected, or "".
+// InterfaceEndpoint returns the id of the endpoint that handles a guest's requests to a service, or "". admitted
+// reports whether the security groups and the ACL of one of the endpoint's interfaces let the guest's connection pass.
+// direct is the endpoint to whose own address the guest has connected, or "".
 func (a *Account) InterfaceEndpoint(
 	guest *Interface, from netip.AddrPort, service, direct string,
 ) (id string, admitted bool) {

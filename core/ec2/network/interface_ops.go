@@ -66,7 +66,7 @@ type InterfaceChange struct {
 	Description         *string
 	SourceDestCheck     *bool
 	PrimaryIPv6         *bool
-	Tracking            Tracking // zeros change nothing
+	Tracking            Tracking // zero fields are left unchanged
 	Attachment          string   // required with DeleteOnTermination
 	DeleteOnTermination *bool
 }

@@ -17,7 +17,7 @@ import (
 // interfaceSet holds all interfaces in their compact form, with indexes. A region has a hundred times as many
 // interfaces as other records, so the set has almost no pointers for the garbage collector to follow.
 //
-// The set also stands in for the rows of private addresses, which are committed with their interfaces.
+// The set also serves lookups of private address rows, which are always committed with their interfaces.
 type interfaceSet struct {
 	entries   slab[entry]
 	pinned    []atomic.Pointer[Interface] // by slot; see pin
@@ -25,7 +25,7 @@ type interfaceSet struct {
 	byContent map[string]slot // encoded template -> its slot in templates
 
 	byID       map[Key]slot
-	byInstance map[Key]slot // the first of a chain
+	byInstance map[Key]slot // head of a list linked by entry.next
 	routed     map[slot]struct{}
 
 	ofAccount, inVPC, inSubnet, inGroup memberLists
@@ -33,17 +33,17 @@ type interfaceSet struct {
 	ipv6         index // privateName -> interfaces
 	ipv6Prefixes index // constraint.PrefixKey -> the addresses in that prefix, each with its interface
 
-	scratch struct { // for put
+	scratch struct { // buffers reused by put
 		nic     Interface
 		at      Attachment
 		encoded []byte
 	}
 }
 
-// slot is a position in a slab, from 1.
+// slot is a 1-based index into a slab. 0 means none.
 type slot uint32
 
-// slab is a list that uses the slots of removed items again.
+// slab is a list that reuses the slots of removed items.
 type slab[T any] struct {
 	items []T
 	free  []slot
@@ -63,24 +63,26 @@ func (s *slab[T]) add(item T) (k slot) {
 
 func (s *slab[T]) remove(k slot) { *s.at(k), s.free = *new(T), append(s.free, k) }
 
+// entry holds the fields unique to one interface. The others are in its template.
 type entry struct {
 	packed
 	template slot
-	next     slot // a further interface of the instance
+	next     slot // the instance's next interface
 }
 
+// template holds the fields that similar interfaces share. It is interned and reference-counted.
 type template struct {
 	nic     *Interface
 	encoded string
 	users   int
-	lists   []*memberList // lists that list the users; the subnet's is the first
+	lists   []*memberList // the lists that contain its interfaces; the subnet's comes first
 }
 
 // memberList lists the interfaces of an account, a VPC, a subnet or a group.
 type memberList struct {
 	slots []slot // sorted by id
-	// addresses are the IPv4 addresses of a subnet, sorted, each with a slot in the lower half. While a commit moves an
-	// address, two interfaces may have that address.
+	// addresses holds a subnet's IPv4 addresses, sorted, each as address<<32 | slot. While a commit moves an address,
+	// two interfaces may have it.
 	addresses []uint64
 	automatic int // how many of the interfaces have an automatic public address
 }
@@ -181,7 +183,7 @@ func (s *interfaceSet) compare(a, b slot) int {
 
 // search returns the position of an interface in a memberList, and whether the interface is there.
 func (s *interfaceSet) search(slots []slot, k slot) (int, bool) {
-	if n := len(slots); n == 0 || s.compare(slots[n-1], k) < 0 { // a snapshot is read in this order
+	if n := len(slots); n == 0 || s.compare(slots[n-1], k) < 0 { // fast path: snapshots are loaded in sorted order
 		return n, false
 	}
 	return slices.BinarySearchFunc(slots, k, s.compare)
@@ -192,6 +194,7 @@ func addressEntry(a netip.Addr, k slot) uint64 {
 	return uint64(binary.BigEndian.Uint32(b[:]))<<32 | uint64(k)
 }
 
+// indexAddresses adds an interface's addresses to the address indexes or removes them, depending on the edit functions.
 func (s *interfaceSet) indexAddresses(
 	k slot, subnet *memberList, edit4 func([]uint64, uint64) []uint64, edit6 func(x index, key, id string),
 ) {
@@ -209,6 +212,7 @@ func (s *interfaceSet) indexAddresses(
 // remove removes an interface, if there is one.
 func (s *interfaceSet) remove(id string) { s.removeSlot(s.find(id)) }
 
+// removeSlot removes an interface from all indexes, and frees its template if no other interface uses it.
 func (s *interfaceSet) removeSlot(k slot) {
 	if k == 0 {
 		return
@@ -261,7 +265,7 @@ func (s *interfaceSet) find(id string) slot {
 	return 0
 }
 
-// shared returns the template of an interface. The fields that pack moves may be empty.
+// shared returns the template of an interface. The fields that pack moves into the entry may be empty.
 func (s *interfaceSet) shared(k slot) *Interface {
 	return (*s.templates.at(s.entries.at(k).template)).nic
 }
@@ -329,8 +333,8 @@ func (s *interfaceSet) ofInstance(id string) (all []*Interface) {
 	return all
 }
 
-// ofEndpoint returns the interfaces that are on a host because an endpoint is. An endpoint is an instance, or an
-// interface that has no instance. An attached interface is wherever its instance is.
+// ofEndpoint returns the interfaces that an endpoint's host must configure. An endpoint is an instance or an unattached
+// interface. Interfaces that are detaching are skipped.
 func (s *interfaceSet) ofEndpoint(endpoint Key) iter.Seq[slot] {
 	return func(yield func(slot) bool) {
 		k := s.byInstance[endpoint]
@@ -345,7 +349,7 @@ func (s *interfaceSet) ofEndpoint(endpoint Key) iter.Seq[slot] {
 	}
 }
 
-// ofAttachment returns the interface of an account that has an attachment, or nil.
+// ofAttachment returns the interface of an account that has the given attachment id, or nil.
 func (s *interfaceSet) ofAttachment(account, id string) *Interface {
 	key, _ := parseKey(attachmentPrefix, id)
 	for _, k := range s.ofAccount.of(account).slots {

@@ -41,7 +41,7 @@ type Attach struct {
 	DeleteOnTermination bool
 	HostnameType        string // ip-name or resource-name; empty means that the subnet decides
 	ResourceNameA       *bool  // nil means that the subnet decides
-	ResourceNameAAAA    *bool  // the same
+	ResourceNameAAAA    *bool  // nil means that the subnet decides
 }
 
 // ResourceName is the host name type for names that contain the instance id.

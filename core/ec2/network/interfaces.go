@@ -114,7 +114,7 @@ func (tx *Tx) takeAddresses(sub *Subnet, nic string, primary netip.Addr, more []
 	return out, nil
 }
 
-// isTaken reports whether an address of a subnet has a row.
+// isTaken reports whether an address of a subnet is allocated, taking this transaction's changes into account.
 func (tx *Tx) isTaken(sub *Subnet, a netip.Addr) bool {
 	if r := tx.rows[string(rowKey(tagPrivate, privateName(sub.ID, a)))]; r != nil && r.write != writeNone {
 		return r.write == writePut
@@ -247,7 +247,7 @@ func (tx *Tx) SetHostname(eni string, hostnameType *string, recordA, recordAAAA 
 	return renamed, err
 }
 
-// takeAutoPublic assigns an automatic public address to an interface that is to have one and has none.
+// takeAutoPublic assigns an automatic public address to an interface that has AutoPublic set and no public address.
 func (tx *Tx) takeAutoPublic(nic *Interface) error {
 	if !nic.AutoPublic || nic.Addresses[0].Public.IsValid() {
 		return nil
@@ -314,7 +314,8 @@ func (tx *Tx) StopInstance(instance string) error {
 	})
 }
 
-// StartInstance assigns automatic public addresses to the interfaces of an instance that are to have one and have none.
+// StartInstance assigns automatic public addresses to the interfaces of an instance that have AutoPublic set and no
+// public address.
 func (tx *Tx) StartInstance(instance string) error {
 	return tx.locked(func() error {
 		for _, nic := range tx.ofInstance(instance) {

@@ -43,8 +43,8 @@ func ParseIPv6CIDR(param, text string) (netip.Prefix, error) {
 	return p, nil
 }
 
-// pickBlock returns a block of a prefix length inside r for which free returns true. It begins at a random block, and
-// tries all if there are at most 4,096, and otherwise 256, because the caller holds the lock of all networks.
+// pickBlock returns a block with prefix length bits inside r for which free returns true. It tries all candidates in
+// random order if there are at most 4,096. Otherwise it tries only 256, because the caller holds the service-wide lock.
 func pickBlock(r netip.Prefix, bits int, free func(netip.Prefix) bool) (netip.Prefix, bool) {
 	if bits < r.Bits() {
 		return netip.Prefix{}, false
@@ -88,7 +88,7 @@ func (s *Service) AssociateVPCIPv6(ctx context.Context, account, id string) (add
 	return added, err
 }
 
-// addIPv6Block returns the VPC with a further block, and writes both.
+// addIPv6Block allocates a /56 from the pool, adds it to the VPC, and returns the updated VPC.
 func (tx *Tx) addIPv6Block(vpc *VPC) (*VPC, error) {
 	st, pool := tx.state(), tx.s.conf.IPv6Pool
 	switch {

@@ -38,7 +38,8 @@ func meterElasticIP(_ string, value []byte) (meter.Reading, error) {
 	return meter.Reading{Resource: meter.EC2(a.Account, a.Allocation), Levels: meter.One(usageType)}, err
 }
 
-// meterInterface reads the automatic public addresses, and whether the interface belongs to a VPC endpoint.
+// meterInterface meters an interface's automatic public addresses and, for a VPC endpoint's interface, the endpoint
+// hours.
 func meterInterface(_ string, value []byte) (r meter.Reading, _ error) {
 	var e Interface
 	err := schema.Decode(value, &e)

@@ -37,7 +37,8 @@ type NATAddresses struct {
 	Count       int
 }
 
-// check returns how many private addresses must be chosen for a gateway that has some addresses already.
+// check validates the request for a gateway whose current address count is have. It returns how many private addresses
+// must be chosen automatically.
 func (x *NATAddresses) check(private bool, have int) (unnamed int, _ error) {
 	unnamed, limit := len(x.Allocations)-len(x.Private), maxPublicNATAddresses
 	switch {
@@ -135,7 +136,7 @@ func (s *Service) CreateNATGateway(
 	return created(s, id, natTable)
 }
 
-// mapLastAddresses associates free Elastic IPs with as many addresses at the end of an interface's list.
+// mapLastAddresses associates unused Elastic IPs with the interface's last len(allocations) addresses.
 func (tx *Tx) mapLastAddresses(nic *Interface, allocations []string) error {
 	for k, id := range allocations {
 		e, err := tx.ownAllocation(id)
@@ -235,6 +236,7 @@ func (s *Service) DeleteNATGateway(ctx context.Context, account, id string) erro
 	})
 }
 
+// endNATGateway deletes a gateway's interface and marks the gateway as deleted, or as failed if failure is set.
 func (tx *Tx) endNATGateway(g NATGateway, failure string) {
 	st := tx.state()
 	if nic := read(tx, st.interfaces, g.Interface); nic != nil {
@@ -249,7 +251,7 @@ func (tx *Tx) endNATGateway(g NATGateway, failure string) {
 // NATRowPrefix is the key prefix of NAT gateway rows, for controllers that watch them.
 const NATRowPrefix = RowPrefix + string(tagNAT)
 
-// NATGatewaysOn returns the gateways that have not ended and whose Host or ServedBy is a host, sorted by id.
+// NATGatewaysOn returns the pending or available gateways whose Host or ServedBy is host, sorted by id.
 func (s *Service) NATGatewaysOn(ctx context.Context, host string) ([]*NATGateway, error) {
 	found, err := listedAt(ctx, s, string(tagNAT)+termOn, host, func(st *state) index { return st.natsOn })
 	if err != nil {
@@ -274,7 +276,7 @@ func (s *Service) PlaceNATGateway(ctx context.Context, observed *NATGateway, hos
 	})
 }
 
-// FailNATGateway is like Delete, but leaves the gateway in the state failed with a message for its owner. It
+// FailNATGateway is like DeleteNATGateway, but leaves the gateway in the state failed with a message for its owner. It
 // does nothing if the gateway has changed since it was observed.
 func (s *Service) FailNATGateway(ctx context.Context, observed *NATGateway, message string) error {
 	return s.commit(ctx, "network.FailNATGateway", observed.Account, nil, func(tx *Tx) error {

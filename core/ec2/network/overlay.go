@@ -29,7 +29,7 @@ func (r *Remote) Interface() *Interface { return r.nic.unpack() }
 // Version returns a value that changes whenever the record changes.
 func (r *Remote) Version() InterfaceVersion { return InterfaceVersion{r.nic.id, r.nic.rev} }
 
-// HasResourceName reports whether the name that contains the id of the interface's instance resolves.
+// HasResourceName reports whether the instance's resource name (the host name containing its id) has a DNS record.
 func (r *Remote) HasResourceName() bool {
 	at := r.nic.template.Attachment
 	return at != nil && (at.ResourceNameA || at.ResourceNameAAAA)
@@ -38,7 +38,7 @@ func (r *Remote) HasResourceName() bool {
 // vniDigits returns the last six digits of a VPC's id, which are its VXLAN network identifier.
 func vniDigits(vpc string) string { return vpc[max(0, len(vpc)-6):] }
 
-// newOverlayID returns an id for a VPC or a peering whose VNIs are free. The caller must not hold h.mu.
+// newOverlayID returns an id for a VPC or a peering whose VNIs are free. The caller must not hold s.mu.
 func newOverlayID(ctx context.Context, s *Service, kind ids.Kind) (string, error) {
 	for {
 		id := ids.New(kind)
@@ -68,7 +68,8 @@ func (st *state) freeVNI(digits string) bool {
 	return digits != "000000" && st.withVNI.count(digits)+st.peeringVNIs.count(digits) == 0
 }
 
-// peeringDigits returns the digits of a peering's id that are the VNIs at which the requester and the accepter receive.
+// peeringDigits returns a peering's two VNIs, as hex digits taken from its id. The requester receives on the first and
+// the accepter on the second.
 func peeringDigits(id string) [2]string {
 	return [2]string{vniDigits(id), vniDigits(id[:max(0, len(id)-6)])}
 }
@@ -85,7 +86,7 @@ func (st *state) vni(v *VPC) int {
 	return int(n)
 }
 
-// peeringVNI returns the VNIs at which a VPC and its peer receive, or zeros if anything else has one of them.
+// peeringVNI returns the VNIs at which a VPC and its peer receive, or zeros if another VPC or peering uses either.
 func (st *state) peeringVNI(p *Peering, vpc string) (own, peer int) {
 	var vnis [2]int
 	for k, digits := range peeringDigits(p.ID) {
@@ -149,7 +150,8 @@ func (h HostView) AddRemote(d *Desired, elsewhere func(Key) netip.Addr, hosts fu
 		for k := range v.Peerings {
 			p := &v.Peerings[k]
 			if p.VNI, p.PeerVNI = st.peeringVNI(p.Peering, v.VPC.ID); p.VNI != 0 {
-				// An interface that moves is on two hosts. The entry of the host that the metadata store names stays.
+				// A migrating interface appears on two hosts. Keep the entry for the host recorded in the metadata
+				// store.
 				all := append(remote(p.Peer.ID), p.Interfaces...)
 				slices.SortStableFunc(all, func(a, b Remote) int { return a.nic.compare(b.nic) })
 				p.Interfaces = slices.CompactFunc(all, func(a, b Remote) bool { return a.nic.id == b.nic.id })
@@ -159,7 +161,7 @@ func (h HostView) AddRemote(d *Desired, elsewhere func(Key) netip.Addr, hosts fu
 }
 
 // RoutedAddresses returns the addresses that hosts route to the interface from the outside: its public IPv4 addresses
-// and its IPv6 keys.
+// and the IPv6 addresses from [Interface.AppendKeys].
 func (n *Interface) RoutedAddresses() (all []netip.Addr) {
 	if len(n.IPv6)+len(n.Prefixes) > 0 {
 		all = slices.DeleteFunc(n.AppendKeys(nil), func(a netip.Addr) bool { return !a.Is6() })
@@ -172,8 +174,8 @@ func (n *Interface) RoutedAddresses() (all []netip.Addr) {
 	return all
 }
 
-// ReportNATGateways records that a host serves its NAT gateways, as far as inForce returns true for their interfaces.
-// inForce must not call the Service.
+// ReportNATGateways sets ServedBy on each of the host's NAT gateways for whose interface inForce returns true. inForce
+// must not call the Service.
 func (s *Service) ReportNATGateways(ctx context.Context, host string, inForce func(*Interface) bool) error {
 	due := func(st *state) (all []string) {
 		for id := range st.natsOn.ids(host) {

@@ -38,7 +38,7 @@ func parseKey(prefix, id string) (k Key, reversible bool) {
 	digits, ok := strings.CutPrefix(id, prefix)
 	ok = ok && len(digits) == 16
 	for i := 0; ok && i < len(digits); i++ {
-		value := (digits[i] + digits[i]>>6*9) & 0xF // without a branch, which random digits would defeat
+		value := (digits[i] + digits[i]>>6*9) & 0xF // branch-free hex decoding; random digits defeat branch prediction
 		k, ok = k<<4|Key(value), "0123456789abcdef"[value] == digits[i]
 	}
 	if !ok {
@@ -113,7 +113,7 @@ func pack(n *Interface, rev kv.Index) packed {
 	return p
 }
 
-// compact is a version of an interface. Equal values mean equal records.
+// compact is an interface record as packed fields plus their shared template. Equal values mean equal records.
 type compact struct {
 	packed
 	template *Interface
@@ -182,7 +182,7 @@ func (c compact) routedAddresses() []netip.Addr {
 	return all
 }
 
-// automaticAddresses returns 1 if the interface has a public address that is no Elastic IP, and otherwise 0.
+// automaticAddresses returns 1 if the interface has a public address that is not an Elastic IP, and otherwise 0.
 func (c compact) automaticAddresses() int {
 	if all := c.template.Addresses; len(all) > 0 && all[0].Allocation == "" &&
 		(c.hasPublic || all[0].Public.IsValid()) {

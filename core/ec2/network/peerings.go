@@ -32,7 +32,7 @@ const maxEndedPeerings = 100
 // Expires returns when the request expires unless it is accepted.
 func (p *Peering) Expires() time.Time { return p.Created.Add(7 * 24 * time.Hour) }
 
-// OtherVPC returns the VPC on the side that vpc is not on.
+// OtherVPC returns the peer of vpc.
 func (p *Peering) OtherVPC(vpc string) string {
 	if p.VPC == vpc {
 		return p.PeerVPC
@@ -192,6 +192,7 @@ func (st *state) checkNotPeered(p *Peering) error {
 	return nil
 }
 
+// trimEndedPeerings deletes the oldest peerings in a final state, keeping maxEndedPeerings.
 func (tx *Tx) trimEndedPeerings(requested []*Peering) {
 	ended := slices.DeleteFunc(slices.Clone(requested), func(p *Peering) bool { return p.Ended.IsZero() })
 	slices.SortFunc(ended, func(a, b *Peering) int { return b.Ended.Compare(a.Ended) })

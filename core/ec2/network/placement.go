@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Placement describes where a NAT gateway or a node of a frontend should be, and where it is.
+// Placement holds the zones, the assigned host and the serving host of a NAT gateway or a load balancer node. It is
+// settled if it needs no reassignment.
 type Placement struct {
 	Zones          []string
 	Host, ServedBy string
@@ -22,8 +23,8 @@ func (g *NATGateway) Placement() Placement { return Placement{[]string{g.Zone}, 
 
 func (g *NATGateway) placements() []Placement { return []Placement{g.Placement()} }
 
-// placements returns the placements of the nodes. A node that has the host of an earlier node gets no zone, and so is
-// never settled.
+// placements returns the placements of the nodes. A node that shares its host with an earlier node gets no zone, and so
+// is never settled.
 func (f *Frontend) placements() (all []Placement) {
 	for k, n := range f.Nodes() {
 		p := Placement{f.Zones[k : k+1], n.Host, n.ServedBy}
@@ -35,13 +36,14 @@ func (f *Frontend) placements() (all []Placement) {
 	return all
 }
 
-// Terms of Service.index, each after the tag of NAT gateways or frontends.
+// Lookup terms in Service.index. Each is prefixed with tagNAT or tagFrontend.
 const (
 	termPlacements = "-placements" // the distinct placements, as text
-	termPlaced     = "-placed/"    // such a text -> ids
+	termPlaced     = "-placed/"    // placement text -> ids
 	termOn         = "-on/"        // host -> ids
 )
 
+// placementEntries returns the index entries that list a resource by placement and by host.
 func placementEntries(tag byte, id string, placements []Placement, hosts ...string) (all []controlstore.Entry) {
 	var terms []string
 	for _, p := range placements {
@@ -59,7 +61,7 @@ func placementEntries(tag byte, id string, placements []Placement, hosts ...stri
 	return append(all, controlstore.Entry{ID: id, Terms: terms})
 }
 
-// UnsettledNATGateways returns the gateways that have not ended and for whose placement settled returns false. If there
+// UnsettledNATGateways returns the pending or available gateways for whose placement settled returns false. If there
 // are any, load is the number of all gateways by host.
 func (s *Service) UnsettledNATGateways(
 	ctx context.Context, settled func(Placement) bool,
@@ -97,6 +99,8 @@ func unsettledAmong[P interface{ placements() []Placement }](
 	}), load, nil
 }
 
+// unsettledInIndex finds unsettled resources through the index. It tests the distinct placements, and reads only the
+// records of those that are unsettled.
 func unsettledInIndex[T any](
 	ctx context.Context, s *Service, tag byte, in func(*state) *table[T], settled func(Placement) bool,
 ) ([]*T, map[string]int, error) {
@@ -106,7 +110,7 @@ func unsettledInIndex[T any](
 	}
 	var texts []string
 	err := controlstore.View(ctx, s.conf.Replica, "network.Unsettled", func(v kv.View) error {
-		// Unlike IDs, Each seeks past the further rows that have the same text.
+		// Unlike IDs, Each skips duplicate texts by seeking.
 		return s.index.Each(v, []string{string(tag) + termPlacements}, "", func(text string) (bool, error) {
 			texts = append(texts, text)
 			return true, nil

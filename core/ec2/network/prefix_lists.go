@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// The most entries of a prefix list, and the number of its versions that are kept, as in AWS.
+// The maximum number of entries and of retained versions per prefix list, as in AWS.
 const (
 	maxListEntries  = 1000
 	maxListVersions = 1000
@@ -25,7 +25,8 @@ type load map[loadKey]int
 
 type loadKey struct{ egress, ipv6 bool }
 
-// exceeds reports whether a count has grown and is above the limit. What is above a lowered limit may still shrink.
+// exceeds reports whether a count has grown and is above the limit. So a count above a lowered limit can still be
+// reduced.
 func (l load) exceeds(limit int, before load) bool {
 	for key, n := range l {
 		if n > max(limit, before[key]) {
@@ -91,7 +92,8 @@ func (tx *Tx) ownList(id string) (*PrefixList, error) {
 	return getOwned(tx, tx.state().prefixLists, id, read)
 }
 
-// PrefixList returns a version of a list of the account or of S3's list. Nil means the current version.
+// PrefixList returns a version of one of the account's prefix lists, or the S3 prefix list. A nil version means the
+// current one.
 func (s *Service) PrefixList(account, id string, version *int64) (*PrefixList, error) {
 	defer s.mu.RUnlock()
 	if err := s.rlockLoaded(only(account)); err != nil {
@@ -173,7 +175,7 @@ type PrefixListChange struct {
 	MaxEntries *int // not together with a change of the entries
 
 	CurrentVersion *int64            // required for a change of the entries, which makes a new version
-	Add            []PrefixListEntry // an entry replaces the one with its CIDR
+	Add            []PrefixListEntry // replaces any entry with the same CIDR
 	Remove         []netip.Prefix
 	Restore        *int64 // the version whose entries replace the current entries
 }

@@ -18,7 +18,7 @@ type RelayConfig struct {
 	above int
 }
 
-// Wanted reports whether a region with a number of hosts is to have relays.
+// Wanted reports whether a region with that many hosts should use relays.
 func (c RelayConfig) Wanted(hosts int) bool { return c.above > 0 && hosts > c.above }
 
 func (c *Config) relays() RelayConfig {
@@ -54,12 +54,12 @@ func appendBlocks(all []netip.Prefix, r netip.Prefix, bits int) []netip.Prefix {
 	return appendBlocks(all, netip.PrefixFrom(upper, r.Bits()+1), bits)
 }
 
-// balancersTopic holds the rows needed to resolve the names of all load balancers. All hosts get it unless the region
-// has relays.
+// balancersTopic is the replication topic (see package share) for the rows needed to resolve the names of all load
+// balancers. All hosts get it unless the region has relays.
 const balancersTopic = "balancers"
 
-// familyTopic has the relays of an address family, and the blocks without a relay. No host gets the topic until an
-// interface has an address of that family.
+// familyTopic returns the topic that carries an address family's relays and its blocks without a relay. No host
+// subscribes until an interface has an address of that family.
 func familyTopic(block netip.Prefix) string {
 	if block.Addr().Is6() {
 		return "ipv6"
@@ -67,11 +67,11 @@ func familyTopic(block netip.Prefix) string {
 	return "ipv4"
 }
 
-// blockTopic has the interfaces with an address in a block. If nodes disagree about the pool, no relay matches the
-// topic, and so all hosts get it.
+// blockTopic returns the topic that carries the interfaces with an address in a block. If nodes disagree about the
+// pool, no relay matches the topic, and so all hosts get it.
 func blockTopic(block netip.Prefix) string { return share.Topic("block", block.String()) }
 
-// appendTopic adds the topic of the hosts outside an address's VPC that need a route to the address.
+// appendTopic appends the topic through which hosts outside a's VPC learn the route to a.
 func (p Pool) appendTopic(topics []string, a netip.Addr, to *share.Routes) []string {
 	k := slices.IndexFunc(p, func(r netip.Prefix) bool { return r.Contains(a) })
 	if k < 0 { // the address is from an earlier pool
@@ -87,7 +87,8 @@ func (p Pool) appendTopic(topics []string, a netip.Addr, to *share.Routes) []str
 	return append(topics, topic)
 }
 
-// RouteRelay routes the row with a key, which makes a host the relay of a block.
+// RouteRelay sets up replication for the row at key, which makes host the relay of block. That host subscribes to the
+// block's topic, and the others no longer do.
 func RouteRelay(key []byte, block netip.Prefix, host string, to *share.Routes) {
 	to.Add(key, familyTopic(block))
 	to.Link(share.Node(host), blockTopic(block))

@@ -20,8 +20,8 @@ func (all reservations) contain(a netip.Addr) bool {
 	return slices.ContainsFunc(all, func(r *Reservation) bool { return r.CIDR.Contains(a) })
 }
 
-// lookupIn returns a function like contain for the addresses of an IPv4 block, at a cost that does not depend on the
-// number of reservations. A search for a free address may try the whole block.
+// lookupIn returns a constant-time equivalent of contain for an IPv4 block, because a search for a free address may
+// test the whole block.
 func (all reservations) lookupIn(block netip.Prefix) func(netip.Addr) bool {
 	if len(all) == 0 {
 		return all.contain

@@ -20,7 +20,7 @@ type RouteSpec struct {
 	EgressOnlyGateway string
 	NATGateway        string
 	Interface         string
-	Instance          string // stands for its only interface
+	Instance          string // shorthand for the instance's only interface
 	Peering           string
 }
 
@@ -127,8 +127,8 @@ func (tx *Tx) destinationsOf(r *Route) (all []netip.Prefix) {
 }
 
 // checkDestinations rejects the addresses of the VPC's services, and ranges inside the VPC unless the route sends a
-// whole subnet through a middlebox. Unlike in AWS, an interface can also get a range that no subnet uses: templates for
-// Eucalyptus have such routes.
+// whole subnet through a middlebox. Unlike in AWS, a range that no subnet uses can also be routed to an interface,
+// because Eucalyptus templates have such routes.
 func (tx *Tx) checkDestinations(vpc string, r *Route) error {
 	st := tx.state()
 	v := read(tx, st.vpcs, vpc)

@@ -15,14 +15,14 @@ const RowPrefix = "net."
 const (
 	InterfacePrefix = RowPrefix + string(rune(tagInterface))
 	SubnetPrefix    = RowPrefix + string(rune(tagSubnet))
-	PrivatePrefix   = RowPrefix + string(rune(tagPrivate)) // subnet, slash, address
+	PrivatePrefix   = RowPrefix + string(rune(tagPrivate)) // followed by SUBNET/ADDRESS
 	PublicPrefix    = RowPrefix + string(rune(tagPublic))
 	ElasticIPPrefix = RowPrefix + string(rune(tagElasticIP))
 	FlowLogPrefix   = RowPrefix + string(rune(tagFlowLog))
-	CounterPrefix   = RowPrefix + string(rune(tagCounter)) // "u" and a resource, or "q" and an account; perhaps a slash
+	CounterPrefix   = RowPrefix + string(rune(tagCounter)) // followed by a name from usersOf or quotaOf
 )
 
-// The tags of rows.
+// Row tags. The byte after RowPrefix identifies a row's type.
 const (
 	tagVPC         = 'v'
 	tagSubnet      = 's'
@@ -64,13 +64,14 @@ func families() []controlstore.Family {
 				return rowKey(holder, controlstore.Field("i")(key, value))
 			}}
 	}
-	// The pool limits the public addresses, and an account has one row of defaults.
+	// Public address rows and defaults rows need no budget: the pool bounds the former, and an account has only one of
+	// the latter.
 	return append(slices.Concat(controlstore.Unowned(prefix(tagPublic), prefix(tagCounter)),
 		controlstore.Uncounted(prefix(tagDefaults), prefix(tagCounter)+"q")),
 		controlstore.Family{Prefix: RowPrefix, Weight: controlstore.Indexed, Owner: controlstore.Field("a")},
 		controlstore.Family{Prefix: prefix(tagEndpoint), Weight: controlstore.Parsed, Owner: controlstore.Field("a")},
 		heldBy(tagIPv6Block, tagVPC),
-		controlstore.Family{Prefix: prefix(tagPrivate), Unowned: true}, // an address counts with its interface
+		controlstore.Family{Prefix: prefix(tagPrivate), Unowned: true}, // charged as part of the interface
 		controlstore.Family{Prefix: prefix(tagInterface), Weight: controlstore.Indexed, Owner: controlstore.Field("a"),
 			Lists: []string{"p", "p6"}},
 		heldBy(tagName, tagGroup), heldBy(tagRule, tagGroup))
@@ -84,8 +85,8 @@ func splitRow(key []byte) (tag byte, id string, ok bool) {
 	return key[len(RowPrefix)], string(key[len(RowPrefix)+1:]), true
 }
 
-// Names of several parts. They are unambiguous: ids contain no slash, and the first part is always an id of the same
-// kind.
+// privateName and groupName build two-part row ids. They are unambiguous, because the first part is a resource id,
+// which contains no slash.
 func privateName(subnet string, a netip.Addr) string { return subnet + "/" + a.String() }
 func groupName(vpc, name string) string              { return vpc + "/" + name }
 

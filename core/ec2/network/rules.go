@@ -42,6 +42,7 @@ const maxDescription = 255
 // descriptionRunes are the characters that descriptions may have besides letters, digits and spaces.
 const descriptionRunes = "._-:/()#,@[]+=&;{}!$*"
 
+// describable reports whether s has a valid length and character set for a description.
 func describable(s string) bool {
 	return len(s) <= maxDescription && strings.IndexFunc(s, func(r rune) bool {
 		return (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && r != ' ' &&
@@ -161,8 +162,8 @@ func (tx *Tx) rule(g *Group, egress bool, spec *RuleSpec) (Rule, error) {
 	return r, err
 }
 
-// changeRules is like [Service.change], for a decision that calls [Tx.rule] with specs. It loads the account of a group
-// that a spec names only if an active peering leads there from the caller's group.
+// changeRules is like [Service.change], for a decide function that calls [Tx.rule] with specs. It loads the account of
+// a referenced security group only if the two groups' VPCs have an active peering.
 func changeRules(
 	ctx context.Context, s *Service, op, account, group string, specs []RuleSpec, decide func(*Tx) error,
 ) error {

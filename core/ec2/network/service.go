@@ -32,7 +32,7 @@ type Config struct {
 	PublicDomain  string
 	AddressAsName bool
 	Limits        Limits
-	Quotas        *quota.Service // has the limits of PublicQuota; nil means none
+	Quotas        *quota.Service // supplies the PublicQuota limits; nil means unlimited
 	// CachedRecords, if positive, makes the Service read the records of an account from Replica when a call needs them,
 	// and keep about that many. An interface counts once, and another record once for each 128 bytes. Such a Service
 	// cannot serve the agent of a host. 0 keeps all records.

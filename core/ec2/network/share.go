@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// MemberTopic returns the topic (see package share) of the hosts that have an interface in a VPC.
+// MemberTopic returns the replication topic (see package share) for the hosts that have an interface in a VPC.
 func MemberTopic(vpc string) string { return share.Topic("member", vpc) }
 
 // vpcTopic carries the rows that the hosts of a VPC and the hosts of its peers need.
@@ -23,12 +23,12 @@ func NeighborTopic(vpc string) string { return vpcTopic(vpc) }
 // NeighborTopic of their VPC, or may get packets from any host.
 const AllHostsTopic = "hosts"
 
-// vniTopic has the VPCs and peerings that compete for a VNI, so that all hosts agree on which one gets it.
+// vniTopic carries the VPCs and peerings that compete for a VNI, so that all hosts agree on which one gets it.
 func vniTopic(digits string) string { return share.Topic("vni", digits) }
 
-// shares describes which rows a compute-only host follows: enough to derive its desired network, and to release the
-// interfaces and addresses of its instances. instanceRow returns the key of a row whose summary has the host of an
-// instance.
+// shares describes which rows are replicated to a compute-only host: enough to derive its desired network, and to
+// release the interfaces and addresses of its instances. instanceRow returns the key of an instance's row, whose
+// replicated summary names its host.
 func shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules {
 	route := func(key, value []byte, to *share.Routes) error {
 		field := func(name string) string { return controlstore.Field(name)(key, value) }
@@ -76,6 +76,7 @@ func shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules 
 		share.Rule{Prefix: RowPrefix, Transient: true, Route: route, Settings: fmt.Sprint(pool)})
 }
 
+// routeInterface assigns an interface's row, and the related rows that hosts need with it, to replication topics.
 func (p Pool) routeInterface(key, value []byte, to *share.Routes, instanceRow func(account, id string) []byte) error {
 	var nic Interface
 	if err := schema.Decode(value, &nic); err != nil {
@@ -115,6 +116,8 @@ func (p Pool) routeInterface(key, value []byte, to *share.Routes, instanceRow fu
 	return nil
 }
 
+// routePeering publishes a peering under its VNI topics. If it is active, the hosts of each VPC also subscribe to the
+// other VPC's topic.
 func routePeering(key, value []byte, to *share.Routes) error {
 	var p Peering
 	if err := schema.Decode(value, &p); err != nil {

@@ -9,7 +9,7 @@ import (
 // state holds the rows in memory, with indexes for look-ups. It is not safe for concurrent use: Service guards it with
 // a lock.
 type state struct {
-	byTag  map[byte]rowSink      // all of the following
+	byTag  map[byte]rowSink      // all tables, by row tag
 	byKind map[ids.Kind]anyTable // only tables of resources
 
 	vpcs         *table[VPC]
@@ -56,7 +56,7 @@ type state struct {
 
 	peerReferrers    index                       // VPC, group of another VPC -> groups that refer to that group
 	reservedIn       index                       // subnet -> reservations
-	natsOn           index                       // host -> NAT gateways that it is to serve, or has served last
+	natsOn           index                       // host -> NAT gateways assigned to it or last served by it
 	frontendsOn      index                       // host -> frontends
 	frontendNames    index                       // first label of a DNS name -> frontends
 	loggedBy         index                       // VPC, subnet or interface -> flow logs
@@ -65,7 +65,7 @@ type state struct {
 	endpointPolicies map[string]*policy.Document // nil for a policy that cannot be parsed, which allows nothing
 
 	changed    map[string]uint64 // VPC -> the last version that may have changed its desired state
-	allChanged uint64            // the same for all VPCs
+	allChanged uint64            // the last version that may have changed every VPC
 }
 
 func newState() *state {

@@ -17,12 +17,12 @@ import (
 // rowName is the key of a row without RowPrefix: the tag and the id.
 func rowName(tag byte, id string) string { return string(tag) + id }
 
-// The terms of Service.index, and what they list. placement.go has further terms.
+// The lookup terms of Service.index. placement.go defines more.
 const (
 	termAccount = "a/"    // account -> the names of its rows, except for its interfaces and defaults
 	termVNI     = "vni/"  // digits -> the names of the rows of VPCs and peerings
 	termLabel   = "dns/"  // first label of a DNS name -> the ids of frontends
-	termSweep   = "sweep" // the names of a row that Sweep will change and of the rows that decide when, with spaces
+	termSweep   = "sweep" // rows awaiting Sweep; an entry is a row name and its dependencies, space-separated
 )
 
 func indexers() map[string]controlstore.Indexer {
@@ -37,7 +37,8 @@ func indexers() map[string]controlstore.Indexer {
 	return all
 }
 
-// indexEntries lists even a malformed row for its account, so that the load of the account reports the row.
+// indexEntries returns a row's index entries. Even a malformed row is listed under its account, so that loading the
+// account reports it.
 func indexEntries(tag byte, id string, data []byte) (all []controlstore.Entry) {
 	name, terms := rowName(tag, id), []string(nil)
 	for _, account := range accountsOfRow(tag, id, data) {
@@ -116,7 +117,8 @@ func findAll[T any](s *Service, ids []string, in func(*state) *table[T]) (all []
 	return all, nil
 }
 
-// listedAt returns the ids for a key: from an index of the state if the state is complete, or else by a term.
+// listedAt returns the ids listed under key. It uses the in-memory index x if all accounts are in memory, and otherwise
+// looks up term+key in Service.index.
 func listedAt(ctx context.Context, s *Service, term, key string, x func(*state) index) ([]string, error) {
 	if s.index != nil {
 		if key == "" || strings.ContainsAny(key, "/\x00") {
@@ -146,7 +148,7 @@ func appendRows(rows []storedRow, v kv.View, names []string) ([]storedRow, error
 	return rows, nil
 }
 
-// commitRows is like [Service.commit], for a decision that needs only the named rows. It loads no account.
+// commitRows is like [Service.commit], for a decide function that needs only the named rows. It loads no account.
 func commitRows(ctx context.Context, s *Service, op string, names []string, decide func(*Tx) error) error {
 	if s.index == nil {
 		return s.commit(ctx, op, "", nil, decide)

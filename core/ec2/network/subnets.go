@@ -67,7 +67,7 @@ func (s *Service) CreateSubnet(ctx context.Context, account string, spec SubnetS
 	return sub, err
 }
 
-// checkSubnetQuota returns an error if the VPC has as many subnets as it may have; createSubnetRows counts the new one.
+// checkSubnetQuota returns an error if the VPC has reached its subnet quota; createSubnetRows counts the new one.
 func (tx *Tx) checkSubnetQuota(vpc *VPC) error {
 	st := tx.state()
 	if st.inVPC.subnets.count(vpc.ID) >= tx.s.limit.SubnetsPerVPC {

@@ -31,7 +31,7 @@ func (s *Service) Sweep(ctx context.Context, now time.Time) error {
 	return err
 }
 
-// sweepRows sweeps the named rows, or all rows if the state is complete.
+// sweepRows sweeps the named rows, or all rows if all accounts are in memory.
 func sweepRows(ctx context.Context, s *Service, now time.Time, names []string) error {
 	old := func(ended time.Time) bool { return !ended.IsZero() && now.Sub(ended) > endedVisible }
 	for more := true; more; {

@@ -24,7 +24,7 @@ type table[T any] struct {
 	link      func(t *T, id string) // adds a record to the indexes of its kind
 	unlink    func(t *T, id string) // removes a record from the indexes
 	decode    func([]byte) (*T, error)
-	// external, unless nil, finds the records, and rows and byAccount are empty.
+	// external, if set, looks up records that are stored elsewhere. rows and byAccount are then empty.
 	external func(id string) versioned[T]
 }
 
@@ -73,7 +73,7 @@ func (t *table[T]) row(id string) versioned[T] {
 	return t.rows[id]
 }
 
-// tableRows is a table as the code sees it that does not know the type of the records.
+// tableRows adapts a table to the non-generic interfaces rowSink, anyTable and ownedTable.
 type tableRows[T any] struct{ *table[T] }
 
 // rowOf returns the row of a record in a view, and the owner of the record. The owner is an account or, for a rule, its
@@ -163,6 +163,7 @@ func recordsAfter[T any](t *table[T], account, id string, n int) []*T {
 	return all
 }
 
+// pick returns the records with the given ids, sorted by id. It skips missing ones.
 func pick[T any](t *table[T], ids iter.Seq[string]) []*T {
 	sorted := slices.AppendSeq(make([]string, 0, 8), ids)
 	slices.Sort(sorted)

@@ -6,10 +6,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/opt"
 )
 
-// IsZero reports whether no time was ever set.
+// IsZero reports whether no timeout was ever set.
 func (t Tracking) IsZero() bool { return t == Tracking{} }
 
-// NewTracking checks the times of a request, any of which may be nil.
+// NewTracking validates the connection tracking timeouts of a request. Any of them may be nil.
 func NewTracking(tcp, udp, udpStream *int) (t Tracking, err error) {
 	check := func(name string, given *int, least, most int) int {
 		if given != nil && (*given < least || *given > most) {

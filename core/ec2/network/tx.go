@@ -15,7 +15,7 @@ import (
 // Tx collects the changes of the network for one batch. It sees its own changes. It is not safe for concurrent use.
 // After an error, drop the batch.
 //
-// A Tx reads the memory of the Service, which may be older than the metadata store. So it adds every row that a
+// A Tx reads the Service's in-memory state, which may be older than the metadata store. So it adds every row that a
 // decision depends on to the conditions of the batch, and the commit fails if such a row has changed.
 type Tx struct {
 	s        *Service
@@ -68,8 +68,8 @@ func (s *Service) Begin(b *kv.Batch, account string) *Tx {
 		rows: map[string]*txRow{}, counters: map[string]*txCounter{}, tagged: map[string]tags.Set{}}
 }
 
-// locked calls decide with the memory locked for reading. It is for the methods that other packages call. The
-// rows of other accounts may be absent.
+// locked loads the transaction's account and calls decide with Service.mu read-locked. It is for the methods that other
+// packages call. Other accounts may not be loaded.
 func (tx *Tx) locked(decide func() error) error { return tx.lockedWith(only(tx.account), decide) }
 
 func (tx *Tx) lockedWith(needed owners, decide func() error) error {
@@ -179,7 +179,7 @@ func (tx *Tx) counter(name string) *txCounter {
 	return c
 }
 
-// use adds n to the number of a resource's users. It adds no condition: the caller must have read the resource, or have
+// use adds n to a resource's reference count. It adds no condition: the caller must have read the resource, or have
 // called require.
 func (tx *Tx) use(id string, n int64) { tx.count(usersOf(id), n) }
 

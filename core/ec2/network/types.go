@@ -88,7 +88,7 @@ type Interface struct {
 	Tracking    Tracking `msg:"ct,omitzero"`
 }
 
-// Tracking holds the seconds after which security groups forget an idle connection. 0 means the default.
+// Tracking holds the idle timeouts for connection tracking, in seconds. 0 means the default.
 type Tracking struct {
 	TCP       int `msg:"t,omitempty"`
 	UDP       int `msg:"u,omitempty"`
@@ -181,14 +181,14 @@ type NATGateway struct {
 	Subnet    string    `msg:"s"`
 	Interface string    `msg:"e"` // no longer exists once the gateway is deleted
 	Private   bool      `msg:"p,omitempty"`
-	Host      string    `msg:"h,omitempty"` // host that is to serve the gateway; empty if there is none
-	ServedBy  string    `msg:"b,omitempty"` // the last host that has reported the gateway to be in effect
+	Host      string    `msg:"h,omitempty"` // the assigned host; empty if there is none
+	ServedBy  string    `msg:"b,omitempty"` // the last host that reported serving the gateway
 	Created   time.Time `msg:"t"`
 
 	Zone          string    `msg:"z"`
 	Ended         time.Time `msg:"x,omitzero"`  // when the gateway was deleted or failed
 	Failure       string    `msg:"f,omitempty"` // why the gateway has failed
-	LastAddresses []Address `msg:"l,omitempty"` // last addresses of a gateway that has ended
+	LastAddresses []Address `msg:"l,omitempty"` // the addresses it had when it was deleted or failed
 }
 
 // Frontend is the part of a load balancer that is in the network: an interface in each subnet, and the host of each
@@ -214,10 +214,10 @@ type Frontend struct {
 // FrontendNode is an interface of a load balancer with its host.
 type FrontendNode struct {
 	Interface string `msg:"e"`
-	Host      string `msg:"h,omitempty"` // host that is to serve the interface; empty if there is none
-	ServedBy  string `msg:"b,omitempty"` // the last host that has reported the interface to be in effect
+	Host      string `msg:"h,omitempty"` // the assigned host; empty if there is none
+	ServedBy  string `msg:"b,omitempty"` // the last host that reported serving the interface
 	Failure   string `msg:"f,omitempty"` // why Host does not serve the load balancer as it is configured
-	Withdrawn bool   `msg:"w,omitempty"` // from DNS, because its zone has too few healthy targets
+	Withdrawn bool   `msg:"w,omitempty"` // removed from DNS because its zone has too few healthy targets
 }
 
 // Peering is a VPC peering connection.
@@ -228,7 +228,7 @@ type Peering struct {
 	PeerAccount string `msg:"pa"` // account of the accepter
 	PeerVPC     string `msg:"pv"`
 	State       string `msg:"s"` // EC2's status code; packets pass only while it is PeeringActive
-	// ResolveDNS lets the accepter's VPC resolve the public names of the requester's to private addresses, and
+	// ResolveDNS lets the accepter's VPC resolve the requester VPC's public host names to private addresses, and
 	// PeerResolveDNS the reverse.
 	ResolveDNS     bool      `msg:"d,omitempty"`
 	PeerResolveDNS bool      `msg:"pd,omitempty"`
@@ -236,7 +236,7 @@ type Peering struct {
 
 	Ended        time.Time `msg:"x,omitzero"`  // when the peering reached a final state
 	EndedBy      string    `msg:"b,omitempty"` // the account that deleted or rejected the peering
-	Misaddressed bool      `msg:"m,omitempty"` // PeerAccount had no PeerVPC, and does not see the request
+	Misaddressed bool      `msg:"m,omitempty"` // PeerAccount did not own PeerVPC, and does not see the request
 }
 
 // PeeringActive is the state of an accepted peering.
@@ -280,12 +280,13 @@ type PrefixListEntry struct {
 
 // Reservation is a range of a subnet from which no single address is assigned automatically.
 type Reservation struct {
-	ID          string       `msg:"i"`
-	Account     string       `msg:"a"`
-	Subnet      string       `msg:"s"`
-	CIDR        netip.Prefix `msg:"c"`
-	Explicit    bool         `msg:"x,omitempty"` // nor is a prefix; otherwise prefixes come from here first
-	Description string       `msg:"d,omitempty"`
+	ID      string       `msg:"i"`
+	Account string       `msg:"a"`
+	Subnet  string       `msg:"s"`
+	CIDR    netip.Prefix `msg:"c"`
+	// If set, prefixes are not auto-assigned from it either; if not, they come from it first.
+	Explicit    bool   `msg:"x,omitempty"`
+	Description string `msg:"d,omitempty"`
 }
 
 // FlowLog records the packets of a resource's interfaces.
@@ -304,8 +305,8 @@ type FlowLogSettings struct {
 	Destination string `msg:"d"` // the ARN of a bucket, with an optional prefix, or of a log group; may be empty
 	Format      string `msg:"f"`
 	Interval    int    `msg:"n"`           // in seconds
-	Hive        bool   `msg:"v,omitempty"` // the parts of keys have the form name=value
-	Hourly      bool   `msg:"h,omitempty"` // keys have a part for the hour
+	Hive        bool   `msg:"v,omitempty"` // Hive-compatible S3 key partitions (name=value)
+	Hourly      bool   `msg:"h,omitempty"` // S3 keys are partitioned by hour
 	Group       string `msg:"g,omitempty"` // the name of a log group; empty for a bucket
 	Role        string `msg:"r,omitempty"` // the ARN of the role that writes to Group
 }

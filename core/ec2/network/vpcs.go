@@ -142,8 +142,8 @@ func (s *Service) DeleteVPC(ctx context.Context, account, id string) error {
 	})
 }
 
-// hasConnections reports whether a VPC has an egress-only gateway, an endpoint, an active peering, or a request for a
-// peering that the VPC's side has made.
+// hasConnections reports whether a VPC has an egress-only gateway, an endpoint, an active peering, or a pending
+// outgoing peering request.
 func (st *state) hasConnections(v *VPC) bool {
 	for id := range st.inVPC.peerings.ids(v.ID) {
 		if p := st.peerings.get(id); p.State == PeeringActive || p.State == PeeringPending && p.VPC == v.ID {
@@ -186,7 +186,7 @@ func set[T any](dst, src *T) {
 // AssociateCIDR adds an IPv4 range to a VPC.
 func (s *Service) AssociateCIDR(ctx context.Context, account, id string, cidr netip.Prefix) (CIDRAssociation, error) {
 	assoc := CIDRAssociation{ID: ids.New(ids.VPCCIDRAssociation), CIDR: cidr}
-	peers := func(st *state) (all []string) { // what checkPeersAvoid reads
+	peers := func(st *state) (all []string) { // the accounts that checkPeersAvoid reads
 		for _, p := range st.acceptedPeerings(id) {
 			if orZero(st.vpcs, id).Account == account {
 				all = append(all, st.peerAccounts(p.OtherVPC(id))...)

@@ -8,7 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// finalEntry is the number of the implied entry that ends every ACL. That for IPv6 has the next number.
+// finalEntry is the rule number of the implicit IPv4 deny that ends every network ACL. The IPv6 deny has the next
+// number.
 const finalEntry = 32767
 
 func (h *Header) hasPorts() bool { return h.Protocol == netfw.TCP || h.Protocol == netfw.UDP }
@@ -22,7 +23,7 @@ func (h *Header) peer(egress bool) netip.Addr {
 	return h.Src
 }
 
-// match divides destination ports into those that a rule matches, whatever its peer, and the others.
+// match splits destination ports into those that a rule matches and the rest. It ignores the rule's peer.
 func (h *Header) match(r netfw.Rule, ports Ports) (matched, others Ports) {
 	switch {
 	case r.Protocol == netfw.Any:
@@ -35,14 +36,14 @@ func (h *Header) match(r netfw.Rule, ports Ports) (matched, others Ports) {
 	return ports, nil
 }
 
-// narrow removes the denied ports from the packet header, and passes a hop.
+// narrow removes the denied ports from the packet header, and appends hop to the path.
 func (w *walk) narrow(hop Hop, denied []PortRange) bool {
 	w.header.DstPorts, w.path.Partial = w.header.DstPorts.without(denied), w.path.Partial || len(denied) > 0
 	w.pass(hop)
 	return true
 }
 
-// passGroups applies the security groups of an interface, and reports whether any packet is left.
+// passGroups applies the security groups of an interface, and reports whether they allow any of the traffic.
 func (w *walk) passGroups(n *nic, egress bool) bool {
 	if n.NATGateway {
 		return true
@@ -76,7 +77,7 @@ func (w *walk) passGroups(n *nic, egress bool) bool {
 	return w.narrow(hop, left)
 }
 
-// passACL applies the ACL of an interface's subnet, and reports whether any packet is left.
+// passACL applies the ACL of an interface's subnet, and reports whether it allows any of the traffic.
 func (w *walk) passACL(n *nic, egress bool) bool {
 	peer, left := w.header.peer(egress), w.header.DstPorts
 	if n.inSubnet(peer) {

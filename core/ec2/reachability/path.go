@@ -1,8 +1,8 @@
 // Package reachability traces a packet through VPCs, and reports where it ends up and why. It also stores the paths and
 // analyses of Reachability Analyzer.
 //
-// It guarantees to decide by the rules and routes that core/ec2/dataplane gives to the hosts. It needs the network's
-// records. It sends no packet, and may not know the kernel or on which hosts the instances run.
+// It evaluates the same rules and routes that core/ec2/dataplane gives to the hosts, using only the network's records.
+// It sends no packets, and must not depend on the kernel or on which hosts run the instances.
 package reachability
 
 import (
@@ -35,10 +35,10 @@ const (
 	AtInterface
 	AtInternet
 	AtEndpoint // the address of S3 and the other APIs
-	AtPeering  // with an account other than Config.Account
+	AtPeering  // a peering with an account other than Config.Account
 )
 
-// Path is the way of a packet in one direction.
+// Path is the route that a packet takes in one direction.
 type Path struct {
 	End End
 	// Hops are the components that the packet has passed.
@@ -76,7 +76,7 @@ type Hop struct {
 	// Rule is nil for a reply, which groups do not examine.
 	Rule  *network.Rule     `json:",omitempty"`
 	Entry *network.ACLEntry `json:",omitempty"`
-	// Route holds the target LocalRoute for a block of the VPC.
+	// Route is the matching route. Its target is LocalRoute for the VPC's own CIDR blocks.
 	Route *network.DesiredRoute `json:",omitempty"`
 }
 

@@ -33,7 +33,7 @@ var (
 )
 
 const (
-	rowPrefix     = "reach.r" // the kinds of their ids keep queries and analyses apart
+	rowPrefix     = "reach.r" // shared by queries and analyses, whose id prefixes differ
 	counterPrefix = "reach.c"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// maxHops limits the work of one analysis: the components on all paths that it tries.
+// maxHops limits the work of one analysis: the total number of hops on all paths that it tries.
 const maxHops = 50_000
 
 // search looks for a connection that satisfies a query. It tries pairs of addresses, and all ports at once.
@@ -106,6 +106,7 @@ func within(all Ports, ranges ...*PortRange) Ports {
 	return all
 }
 
+// run tries candidate address pairs, and returns a path that satisfies the query or else the attempt that got furthest.
 func (s *search) run(ctx context.Context) (Outcome, error) {
 	q := s.query
 	src, dst := q.addresses()
@@ -157,7 +158,8 @@ func (r *Result) hops() int { return len(r.Forward.Hops) + len(r.Return.Hops) }
 // attempt traces the packets between two addresses.
 func (s *search) attempt(p Packet) Outcome {
 	r := s.follow(p)
-	if r.Forward.Partial && r.Forward.End != Dropped { // so that each hop names the rule for a port that gets through
+	// Retrace with one allowed port, so that each hop names the rule for it.
+	if r.Forward.Partial && r.Forward.End != Dropped {
 		p.DstPorts = Port(r.Forward.Last.Header.DstPorts[0].From)
 		r = s.follow(p)
 	}
@@ -186,6 +188,8 @@ func (s *search) follow(p Packet) Result {
 	return s.trace(p.Header, AtPeering, s.from.id, func(w *walk) { w.fromPeering(s.from.id, s.home) })
 }
 
+// passesFilters reports whether a path matches the query's destination filter, includes all of s.through and none of
+// s.avoiding.
 func (s *search) passesFilters(p *Path) bool {
 	has := func(id string) bool {
 		return slices.ContainsFunc(p.Hops, func(h Hop) bool {

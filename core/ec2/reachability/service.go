@@ -70,7 +70,7 @@ type ServiceConfig struct {
 	Network      *network.Service
 	Instance     func(ctx context.Context, account, id string) (*records.Instance, error)
 	EndpointPort int                  // see Config
-	Barrier      func() netfw.Barrier // likewise; may be nil
+	Barrier      func() netfw.Barrier // see Config; may be nil
 }
 
 // Service manages the queries and analyses of all accounts. It is safe for concurrent use.

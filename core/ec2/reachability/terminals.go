@@ -53,7 +53,7 @@ type terminal struct {
 	id         string
 	kind       ids.Kind
 	interfaces []*network.Interface
-	vpcs       []string // none if the resource is detached or has ended
+	vpcs       []string // empty if the resource is detached or no longer active
 }
 
 func (t *terminal) isGateway() bool {
@@ -119,8 +119,8 @@ type candidate struct {
 	addr  netip.Addr
 }
 
-// candidates returns the addresses to try for a terminal. given may be the zero value. With public, they are those
-// that interfaces have outside.
+// candidates returns the addresses to try for a terminal. given may be the zero value. If public is set, public
+// addresses are used where interfaces have them.
 func (s *search) candidates(t *terminal, given netip.Addr, public bool) (all []candidate) {
 	for _, n := range t.interfaces {
 		before := len(all)

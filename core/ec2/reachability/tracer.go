@@ -14,11 +14,11 @@ import (
 // Guest describes how a guest handles packets that are routed to it but addressed elsewhere.
 type Guest uint8
 
-// The kinds of guests. Both kinds that forward do so by the interface that has received the packet.
+// The kinds of guests. Forwarded packets leave through the interface that received them.
 const (
 	Receives    Guest = iota // the packet ends there
-	Forwards                 // unchanged
-	Masquerades              // from its first address of the family, with the same port
+	Forwards                 // forwards the packet unchanged
+	Masquerades              // applies source NAT to its first address of that family, keeping the port
 )
 
 // Config holds the dependencies and settings of a Tracer.
@@ -30,7 +30,7 @@ type Config struct {
 	Guest func(iface string) Guest
 	// EndpointPort is the TCP port at netfw.EndpointAddr. 0 means that guests have no endpoint.
 	EndpointPort int
-	// Barrier is the hosts' barrier configuration, without its Services. nil blocks nothing.
+	// Barrier lists the destinations that the operator blocks on all hosts, without its Services. nil blocks nothing.
 	Barrier *netfw.Barrier
 	// Account, unless empty, keeps the VPCs of all other accounts from being read. A packet for such a VPC ends
 	// AtPeering or AtInternet, and the reply begins there.
@@ -41,7 +41,7 @@ type Config struct {
 type Tracer struct {
 	cfg  Config
 	vpcs map[string]*vpc
-	only string // unless empty, the one VPC that may be read
+	only string // if set, the only VPC that may be read
 
 	unread error // the first failure to read a record, which makes the results worthless
 }
@@ -49,7 +49,7 @@ type Tracer struct {
 // New returns a Tracer.
 func New(cfg Config) *Tracer { return &Tracer{cfg: cfg, vpcs: map[string]*vpc{}} }
 
-// vpc is the plan of a host that has all interfaces of a VPC, with indexes.
+// vpc is an indexed data plane plan for a whole VPC, as if all its interfaces were on one host.
 type vpc struct {
 	*dataplane.Plan
 	byID             map[string]*nic
@@ -67,7 +67,7 @@ type nic struct {
 	subnet int // position in the plan
 }
 
-// vpc returns nil if the VPC has no interface, or may not be read.
+// vpc returns a VPC's plan, loading it on first use. It returns nil if the VPC has no interface or may not be read.
 func (t *Tracer) vpc(id string) *vpc {
 	v, ok := t.vpcs[id]
 	if ok {
@@ -185,7 +185,7 @@ func (n *nic) address(match func(netfw.Address) bool) netfw.Address {
 	return netfw.Address{}
 }
 
-// first returns the interface's first address of the family of another address.
+// first returns the interface's first address in the same family as like.
 func (n *nic) first(like netip.Addr) netip.Addr {
 	return n.address(func(a netfw.Address) bool { return a.IP.Is4() == like.Is4() }).IP
 }
@@ -200,7 +200,7 @@ func (n *nic) internetGateway() string {
 	return ""
 }
 
-// public returns the address that a private IPv4 address has outside, or the zero value.
+// public returns the public address that a private IPv4 address is translated to, or the zero value.
 func (n *nic) public(private netip.Addr) netip.Addr {
 	if n.internetGateway() == "" {
 		return netip.Addr{}
@@ -208,7 +208,7 @@ func (n *nic) public(private netip.Addr) netip.Addr {
 	return n.address(func(a netfw.Address) bool { return a.IP == private }).Public
 }
 
-// hop returns a component that is applied for the interface.
+// hop returns a Hop for the component id, as evaluated for this interface.
 func (n *nic) hop(id string, egress bool) Hop {
 	return Hop{ID: id, VPC: n.record.VPC, Subnet: n.Subnet, Interface: n.ID, Owner: n.Instance, Egress: egress}
 }

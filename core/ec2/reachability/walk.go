@@ -15,15 +15,15 @@ import (
 // 64 by two.
 const maxForwards = 31
 
-// walk is the state of one connection. Each of its steps calls the next, or ends the path.
+// walk holds the state for tracing one connection. Each of its steps calls the next, or ends the path.
 type walk struct {
 	*Tracer
 	header    Header
 	path      Path
 	reply     bool
-	forwarded map[sighting]bool   // in this direction
-	tracked   map[sighting]bool   // where the first packet was
-	before    map[sighting]Header // the header that a translated packet had
+	forwarded map[sighting]bool   // packets already forwarded in this direction, to detect loops
+	tracked   map[sighting]bool   // simulated connection tracking entries
+	before    map[sighting]Header // original headers of source-NATed packets
 	respond   func()              // sends the reply from where the packet has ended; nil if nothing responds
 }
 
@@ -55,7 +55,7 @@ func (t *Tracer) trace(h Header, origin End, id string, first func(*walk)) (r Re
 	}
 	w := &walk{Tracer: t, header: h, forwarded: map[sighting]bool{}, tracked: map[sighting]bool{},
 		before: map[sighting]Header{}}
-	// Connection tracking takes only the requests of ICMP for the beginning of a connection.
+	// For ICMP, connection tracking lets only request types start a connection.
 	replyType, request := map[[2]int]int{{netfw.ICMP, 8}: 0, {netfw.ICMP, 13}: 14, {netfw.ICMP, 15}: 16,
 		{netfw.ICMP, 17}: 18, {netfw.ICMPv6, 128}: 129, {netfw.ICMPv6, 139}: 140}[[2]int{h.Protocol, h.ICMPType}]
 	if h.Src.BitLen() != h.Dst.BitLen() || h.isICMP() && (!request || h.Src.Is4() != (h.Protocol == netfw.ICMP)) {
@@ -79,7 +79,7 @@ func (t *Tracer) trace(h Header, origin End, id string, first func(*walk)) (r Re
 	return r
 }
 
-// misrouted ends a path that has led to the wrong place at its last route table.
+// misrouted marks a path that reached the wrong destination as dropped, and truncates it at its last route table.
 func (p *Path) misrouted() {
 	p.End, p.Code = Dropped, NoPath
 	for k, hop := range slices.Backward(p.Hops) {
@@ -127,7 +127,8 @@ func (w *walk) send(n *nic) {
 	}
 }
 
-// lookUp returns the route table of an interface with the route to an address, if there is one, and its target.
+// lookUp finds the route to dst in the interface's route table. It returns the table as a Hop, and the route's target.
+// Hop.Route is nil if no route matches.
 func (n *nic) lookUp(dst netip.Addr) (Hop, netfw.Target) {
 	hop, blocks := n.hop(n.table(), true), n.vpc.Network.CIDRs
 	if k := dataplane.Route(n.routes(), blocks, dst); k >= 0 {
@@ -140,6 +141,7 @@ func (n *nic) lookUp(dst netip.Addr) (Hop, netfw.Target) {
 	return hop, netfw.Target{}
 }
 
+// route sends an outgoing packet to the target that n's route table selects.
 func (w *walk) route(n *nic) {
 	dst := w.header.Dst
 	hop, target := n.lookUp(dst)
@@ -180,6 +182,8 @@ func (w *walk) deliver(v *vpc) {
 	}
 }
 
+// receive applies n's inbound network ACL and security groups. The guest or NAT gateway then accepts or forwards the
+// packet.
 func (w *walk) receive(n *nic) {
 	hop := n.hop(n.ID, false)
 	if !w.runs(n) {
@@ -291,6 +295,7 @@ func (w *walk) toInternet(n *nic, gateway Hop) {
 	}
 }
 
+// fromInternet traces a packet from the internet to the interface that has its public destination address.
 func (w *walk) fromInternet() {
 	h := &w.header
 	v := w.vpc(w.vpcAt(h.Dst))
@@ -321,8 +326,8 @@ func (w *walk) fromInternet() {
 	}
 }
 
-// toEndpoint traces a packet to the API's address. The router receives such a packet itself, if the subnet has a way by
-// which the packet could reach S3 at AWS.
+// toEndpoint traces a packet to the API's address. The router receives such a packet itself, if the subnet has a route
+// that would reach S3 in AWS.
 func (w *walk) toEndpoint(n *nic, table Hop) {
 	exits, h := n.routes().Exits(), &w.header
 	by := Hop{ID: exits.Endpoint, VPC: table.VPC, Egress: true}

@@ -13,13 +13,13 @@ import (
 // Host is a candidate host for an instance.
 type Host struct {
 	ID           string
-	Zones        []string // zones that it stands for
+	Zones        []string // Availability Zones that it serves
 	Architecture string
 	Hypervisor   string
 	Up           bool
 	Unresponsive bool  // the host is up, but does not respond at the moment
 	Cordoned     bool  // the host accepts no further instances
-	Draining     bool  // and no volumes
+	Draining     bool  // the host accepts no new volumes either
 	VCPUs        int64 // allocatable capacity
 	MemoryMiB    int64
 	UsedVCPUs    int64
@@ -27,13 +27,14 @@ type Host struct {
 	Disk         Disk
 }
 
-// Disk is the space for volumes on a host. The zero value means a host that has reported none, and holds all.
+// Disk is the space for volumes on a host. The zero value means that the host has not reported its space, and is
+// treated as unlimited.
 type Disk struct {
 	SizeMiB, FreeMiB int64
 	Full             bool // the host can make no further volume
 }
 
-// Holds reports whether the disk has space for volumes of a size even if they are written in full.
+// Holds reports whether the disk has space for mib MiB of volumes when they are fully written.
 func (d Disk) Holds(mib int64) bool { return d.SizeMiB == 0 || mib <= d.FreeMiB }
 
 // Request holds the requirements of an instance.
@@ -46,7 +47,7 @@ type Request struct {
 
 	Near, Avoid []string // hosts that its placement group prefers, and forbids
 
-	// For an instance that moves.
+	// The fields below are set for a migration.
 	Leaving    string // the current host of the instance
 	Hypervisor string // hypervisor of that host
 	Prefer     string // a host that already has the instance's disks
@@ -122,7 +123,7 @@ func Pick(hosts []Host, r Request) (int, error) {
 		}
 		left := min(fraction(h.VCPUs-h.UsedVCPUs-r.VCPUs, h.VCPUs),
 			fraction(h.MemoryMiB-h.UsedMiB-r.MemoryMiB, h.MemoryMiB))
-		switch { // a share is at most 1
+		switch { // left is at most 1, so these adjustments dominate it
 		case h.Unresponsive:
 			left -= 2
 		case slices.Contains(r.Near, h.ID):

@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// withCreationKey returns a principal with the condition key that S3's own requests have in an upload. Policies use
-// the key to insist on conditional writes. Only the request that completes an upload creates the object.
+// withCreationKey returns who with the condition key s3:ObjectCreationOperation set, as in S3's own upload requests.
+// Policies use the key to require conditional writes. creates is true only for the request that completes an upload.
 func withCreationKey(who iam.Principal, creates bool) iam.Principal {
 	keys := iam.RequestKeys{}
 	if who.Facts != nil {

@@ -1,5 +1,5 @@
-// Package systembucket stores machine images and snapshots in a bucket of the system, which belongs to an account
-// without users. So they are as durable as all other objects, with checksums and repair.
+// Package systembucket stores machine images and snapshots in a system bucket, which belongs to an account without
+// users. So they are as durable as all other objects, with checksums and repair.
 //
 // An object is stored completely or not at all, whatever its size. Open aborts the uploads that a crash has
 // interrupted.
@@ -24,7 +24,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Buckets creates buckets, and decides on the use of a key in a bucket.
+// Buckets creates buckets and authorizes access to their objects.
 type Buckets interface {
 	CreateBucket(context.Context, iam.Principal, object.CreateBucketInput) (object.Bucket, error)
 	Authorize(ctx context.Context, who iam.Principal, action, bucket, key string) (object.Bucket, error)
@@ -48,7 +48,7 @@ type Uploads interface {
 
 // Config holds the package's dependencies on the object service.
 type Config struct {
-	Now kv.Time // decides which uploads of other nodes are abandoned
+	Now kv.Time // the clock for deciding that another node's upload is abandoned
 
 	Buckets Buckets
 	Objects Objects
@@ -59,7 +59,7 @@ type Config struct {
 	ComputeOnly bool // the other nodes create the bucket and abort its uploads
 }
 
-// Bucket is the bucket of the system.
+// Bucket is the system bucket.
 type Bucket struct {
 	buckets Buckets
 	uploads Uploads
@@ -208,7 +208,7 @@ func (s *Bucket) Open(ctx context.Context, who iam.Principal, bucket, key string
 	return s.OpenVersion(ctx, who, bucket, key, "")
 }
 
-// OpenVersion is like Open, for a version of the object unless that is empty.
+// OpenVersion is like Open, but reads the given version. Empty means the latest.
 func (s *Bucket) OpenVersion(
 	ctx context.Context, who iam.Principal, bucket, key, version string,
 ) (io.ReadCloser, int64, error) {

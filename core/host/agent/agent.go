@@ -36,7 +36,7 @@ import (
 
 // Agent runs the instances of one host. Close it before the services that its Config names. The VMs keep running.
 type Agent struct {
-	lastEvent kv.Index // only for enqueueChanged
+	lastEvent kv.Index // index of the last commit seen; used only by enqueueChanged
 
 	cfg Config
 	log *slog.Logger
@@ -56,7 +56,7 @@ type Agent struct {
 	instanceStore *instance.Store
 	volumeStore   *volume.Store
 
-	missed atomic.Bool // see followBreaks
+	missed atomic.Bool // changes may have been missed; see followBreaks
 
 	life    context.Context // done when the agent closes
 	stop    context.CancelFunc
@@ -66,7 +66,7 @@ type Agent struct {
 	endStarts func() // stops the controllers that start VMs, and waits for them
 }
 
-// Open registers the host, puts the network of the running VMs in effect, and starts the agent.
+// Open registers the host, configures the network for the running VMs, and starts the agent.
 func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	cfg.setDefaults()
 	a := &Agent{cfg: cfg, log: cfg.Logger, inventory: inventory.New(cfg.Host)}
@@ -256,7 +256,7 @@ func (a *Agent) start(ctx context.Context) error {
 	// node.
 	sub := kv.Subscription{Store: a.cfg.Store, Logger: a.log, List: a.adopt, Apply: a.enqueueChanged}
 	if kv.ShareOf(a.cfg.Store) != nil {
-		sub.Prefix = records.InstancePrefix // the watch then outlasts a break, and reports the whole share
+		sub.Prefix = records.InstancePrefix // this watch survives reconnects and covers all rows replicated here
 		if err := a.followBreaks(ctx); err != nil {
 			return err
 		}
@@ -284,7 +284,7 @@ func (a *Agent) start(ctx context.Context) error {
 	return nil
 }
 
-// ShutDownGuests shuts the guests down because the host goes down. Meanwhile the agent serves their volumes and their
+// ShutDownGuests shuts the guests down before a host shutdown. Meanwhile the agent serves their volumes and their
 // network, and holds the lease. It starts no VM afterwards, and has to be closed. The next agent starts the instances
 // again.
 func (a *Agent) ShutDownGuests(ctx context.Context) error {
@@ -315,7 +315,8 @@ func (a *Agent) Warnings() []string {
 	return slices.Concat(a.space.Warnings(), a.network.Warnings(), a.orphanWarnings())
 }
 
-// Console returns the last most bytes of an instance's serial console. It also works for terminated instances.
+// Console returns the tail of an instance's serial console output, limited to most bytes. It also works for terminated
+// instances.
 func (a *Agent) Console(_ context.Context, id string, most int) (compute.Console, error) {
 	return a.instances.Console(id, most)
 }

@@ -60,7 +60,7 @@ type Config struct {
 	Egress   egress.Guard
 	Recorder *metric.Recorder // for CloudWatch; may be nil
 
-	Host       string   // its id
+	Host       string   // the host's id
 	Zones      []string // the availability zones of the host
 	Region     string
 	Dir        string // absolute path of the directory for disks, consoles and cached images
@@ -74,8 +74,8 @@ type Config struct {
 	Images    imagecache.Images
 	// TunnelKey is published as records.Host.TunnelKey.
 	TunnelKey string
-	// Net opens the host's network. It is nil if VMs have no network, as test instances. hasGuests indicates that a VM
-	// of this host is on.
+	// Net opens the host's network. It is nil if VMs have no network, as with test instances. hasGuests indicates that
+	// a VM of this host is on.
 	Net func(metadata imds.Source, hasGuests bool) (hostnet.Driver, error)
 	// NoGuests indicates that the hypervisor runs no guests, as with test instances. The agent then keeps no disks,
 	// runs no qemu tool, and has no emulator to fence.
@@ -108,8 +108,8 @@ type Config struct {
 
 	// Address returns the IP address by which other hosts reach this host, or "" while the node is not in a cluster.
 	Address func() string
-	// Lease is how long fenced guests keep running without contact with the cluster. Keeper is the command that calls
-	// fence.Keep.
+	// Lease is how long fenced guests (those that another host may take over) keep running without contact with the
+	// cluster. Keeper is the command that calls fence.Keep.
 	Lease  time.Duration
 	Keeper []string
 	// Fence simulates the fence of a host with NoGuests. If it is nil, such a host fences nothing.

@@ -27,7 +27,8 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 			if a.lease.held.Load() { // the instance may have gone to another host
 				a.instances.Enqueue(instance.ID(id), true)
 			}
-		} else if _, ok := records.ImageOf(row); ok || records.IsFastRestore(row) { // or it has left the share
+		} else if _, ok := records.ImageOf(row); ok || records.IsFastRestore(row) {
+			// Deleted, or no longer replicated to this host.
 			a.images.RecordDeleted()
 		}
 	}
@@ -42,7 +43,7 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 		} else if _, ok := records.ObsoleteVolumeOn(a.cfg.Host, p.Key); ok {
 			a.volumes.VolumeDeparted()
 		} else if records.IsHost(p.Key) && ev.Revision(n) > a.lastEvent || string(p.Key) == records.HostsChangedRow {
-			a.volumes.HostsChanged() // but not for an old record, which has entered the share with a new mirror
+			a.volumes.HostsChanged() // skipped for an old host record that was only just replicated here
 		} else if records.IsFastRestore(p.Key) {
 			a.images.FastRestoresChanged()
 		} else if id, ok := records.ImageOf(p.Key); ok {
@@ -53,8 +54,9 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 	return nil
 }
 
-// followBreaks records when changes of the rows outside the host's share may have been missed. The next sweep lists
-// those rows. After the restart of a node, all of its hosts would otherwise do so at once.
+// followBreaks watches for gaps in the commit stream, during which changes to rows that are not replicated to this host
+// may be missed. It leaves listing those rows to the next sweep, because otherwise all hosts connected to a restarted
+// node would list them at once.
 func (a *Agent) followBreaks(ctx context.Context) error {
 	sub := kv.Subscription{
 		Store: a.cfg.Store, Logger: a.log, List: func(context.Context) error { return nil },
@@ -86,8 +88,9 @@ func (a *Agent) listRecords(ctx context.Context) error {
 	return err
 }
 
-// enqueueAll enqueues all that may need work, including the VMs that belong to no instance. An urgent call is for
-// changes that may have been missed, and resets backoffs. On an idle host, other calls do not read the metadata store.
+// enqueueAll enqueues everything that may need work, including the VMs that belong to no instance. An urgent call is
+// for changes that may have been missed, and resets backoffs. On an idle host, other calls do not read the metadata
+// store.
 func (a *Agent) enqueueAll(ctx context.Context, urgent bool) error {
 	a.balancers.EnqueueAll(urgent)
 	own, err := a.inventory.Snapshot()
@@ -129,7 +132,8 @@ func (a *Agent) enqueueVM(name string, urgent bool) {
 	}
 }
 
-// followVMs passes the events of the hypervisor on until ctx is done. The first event has everything enqueued.
+// followVMs forwards hypervisor events to the controllers until ctx is done. The first event is a resync, which
+// enqueues everything.
 func (a *Agent) followVMs(ctx context.Context) {
 	for ev := range a.cfg.Hypervisor.Watch(ctx) {
 		switch ev.Kind {

@@ -19,15 +19,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// guestFence stops the guests that another host may take over when the host lease ends. All other guests keep running
-// without the cluster. docs/reference/hosts.md has the argument why no instance runs twice.
+// guestFence stops the guests that another host may take over when the host lease expires. All other guests keep
+// running without the cluster. docs/reference/hosts.md explains why no instance runs twice.
 type guestFence interface {
 	instance.Fence
 	// extend extends the lease until deadline, on the clock of fence.Now.
 	extend(ctx context.Context, deadline time.Duration) error
-	// thaw continues or ends the guests that the fence has stopped.
+	// thaw resumes or kills the guests that the fence has stopped.
 	thaw(ctx context.Context) error
-	// enqueueUnfenced enqueues the running instances that need the fence and are not behind it.
+	// enqueueUnfenced enqueues the running instances that need fencing but are not yet fenced.
 	enqueueUnfenced(ctx context.Context) error
 }
 
@@ -40,7 +40,8 @@ func (noFence) extend(context.Context, time.Duration) error           { return n
 func (noFence) thaw(context.Context) error                            { return nil }
 func (noFence) enqueueUnfenced(context.Context) error                 { return nil }
 
-// Fence stops guests at a deadline, even if the agent has died. Its methods are those of [fence.Fence] for VMs.
+// Fence stops guests at a deadline, even if the agent has died. It is like [fence.Fence], but takes VM names instead of
+// process IDs.
 type Fence interface {
 	Extend(ctx context.Context, deadline time.Duration) error
 	Guard(ctx context.Context, vm string, check func() error) error
@@ -50,7 +51,7 @@ type Fence interface {
 	Kill(vm string)
 }
 
-// kernelFence holds the kernel stop the emulators.
+// kernelFence is a Fence that relies on the kernel to stop the emulator processes.
 type kernelFence struct {
 	*fence.Fence
 	cfg *Config
@@ -80,7 +81,7 @@ func (k kernelFence) Kill(vm string) {
 	}
 }
 
-// leaseFence decides which guests are behind a Fence, and which of them may continue.
+// leaseFence implements guestFence. It decides which guests need fencing, and which stopped guests may resume.
 type leaseFence struct {
 	cfg       *Config
 	log       *slog.Logger
@@ -89,7 +90,7 @@ type leaseFence struct {
 	enqueue   func(instance string, urgent bool)
 
 	leased    atomic.Bool                        // this process has set the deadline
-	allFenced atomic.Pointer[inventory.Snapshot] // in which no instance lacked a fence
+	allFenced atomic.Pointer[inventory.Snapshot] // the last inventory in which no instance still needed fencing
 }
 
 func (a *Agent) newFence(f Fence) *leaseFence {
@@ -123,7 +124,8 @@ func (k *leaseFence) EnsureFenced(ctx context.Context, i *records.Instance) erro
 		records.Observation{Kind: records.ObservedFenced, Boot: i.Boot, Host: k.cfg.Host})
 }
 
-// enqueueUnfenced enqueues the instances that lack a fence. While no record changes it reads none.
+// enqueueUnfenced enqueues the instances that lack a fence. Once all are fenced, it reads no records until the
+// inventory changes.
 func (k *leaseFence) enqueueUnfenced(ctx context.Context) error {
 	own, err := k.inventory.Snapshot()
 	if err != nil || len(own.Unfenced) == 0 || k.allFenced.Load() == own {
@@ -146,8 +148,7 @@ func (k *leaseFence) enqueueUnfenced(ctx context.Context) error {
 	return err
 }
 
-// thaw continues the stopped emulators whose instances are still here, and kills the others before they execute
-// anything.
+// thaw resumes the stopped emulators whose instances are still here, and kills the others before they execute anything.
 func (k *leaseFence) thaw(ctx context.Context) error {
 	stopped, failed := k.fence.Stopped()
 	for _, id := range stopped {
@@ -176,6 +177,7 @@ func frozen(hv hypervisor.Driver, id string) bool {
 
 var errTaken = errors.New("agent: the instance may no longer run on this host")
 
+// mayRun returns errTaken if a consistent read shows that the instance was stopped or has left this host.
 func (k *leaseFence) mayRun(ctx context.Context, id string) error {
 	i, err := k.cfg.Hosting.InstanceOn(kv.AllowStale(ctx, false), k.cfg.Host, id)
 	if err == nil && (i == nil || i.State == records.Stopped) {

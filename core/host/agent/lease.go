@@ -47,14 +47,14 @@ func (l *hostLease) acquire(ctx context.Context) error {
 
 // run renews the lease until ctx is done. A single node begins to renew when it becomes part of a cluster.
 func (l *hostLease) run(ctx context.Context) {
-	// The checks have a goroutine of their own, so that a slow hypervisor does not cost the lease.
+	// Run the checks in their own goroutine, so that a slow hypervisor cannot delay lease renewal.
 	checks := controller.New(controller.Config[controller.Singleton]{
 		Name: "host-state", Logger: l.log, Metrics: l.cfg.Controllers,
 		Reconcile: controller.Job(func(ctx context.Context) error {
 			if err := l.checkHost(ctx); err != nil && ctx.Err() == nil {
 				l.log.Warn("the state of the host could not be checked", "err", err)
 			}
-			return nil // a check may report the host as up, so only a renewal may cause the next check
+			return nil // no retry: a check may report the host as up, so it must follow a renewal
 		}),
 	})
 	controller.RunAll(ctx, checks.Run, func(ctx context.Context) {
@@ -63,7 +63,7 @@ func (l *hostLease) run(ctx context.Context) {
 			if !l.held.Load() && kv.Alone(l.cfg.Store) || l.renew(ctx) != nil {
 				continue
 			}
-			pause = peer.UntilTick(l.cfg.Lease / 8) // all hosts at once, so that the nodes store the renewals together
+			pause = peer.UntilTick(l.cfg.Lease / 8) // hosts renew in step, so that the nodes can batch the commits
 			checks.Add(controller.Singleton{})
 		}
 	})
@@ -73,7 +73,8 @@ func (l *hostLease) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, l.cfg.Lease/3)
 	defer cancel()
 	deadline := fence.Now() + l.cfg.Lease
-	// Until this process has set the fence, that may have the deadline of an earlier one with a longer lease.
+	// Do not shorten the lease until this process has set the fence deadline. An earlier process may have set a later
+	// one.
 	if err := l.cfg.Hosting.RenewLease(ctx, l.cfg.Host, l.cfg.Lease, l.held.Load()); err != nil {
 		return err
 	}
@@ -85,13 +86,14 @@ func (l *hostLease) renew(ctx context.Context) error {
 	return nil
 }
 
-// checkHost continues or ends the guests that the fence has stopped, and then stores the state of the host.
+// checkHost resumes or kills the guests that the fence has stopped, and then stores the state of the host.
 func (l *hostLease) checkHost(ctx context.Context) (err error) {
 	problem, h := "", new(records.HostUsage)
 	if l.cfg.Hypervisor.Down() != nil {
 		problem = "its hypervisor does not respond"
 	}
-	h.Host, err = l.cfg.Hosting.HostRecord(kv.AllowStale(ctx, true), l.cfg.Host) // the next check sees more
+	// A stale read is corrected by the next check.
+	h.Host, err = l.cfg.Hosting.HostRecord(kv.AllowStale(ctx, true), l.cfg.Host)
 	outdated := h.State == records.HostLost || h.Problem != problem
 	if err == nil && outdated { // SetHostState needs the lease as it was before the thaw
 		h, err = l.cfg.Hosting.Host(ctx, l.cfg.Host)

@@ -77,7 +77,7 @@ func (a *Agent) sweepDisks(ctx context.Context) error {
 	return a.images.Prune(ctx, instances, volumes)
 }
 
-// orphanWarnings tells the operator of the volumes without a record.
+// orphanWarnings returns an operator warning about volume files that have no record.
 func (a *Agent) orphanWarnings() []string {
 	const maxNamed = 10
 	ids := a.volumes.Orphans()

@@ -9,9 +9,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// A host delivers the last metrics and logs of an account after the account has left it. So the account counts as
-// served for servedGrace more, which is longer than the longest interval of a flow log. maxServed limits the memory
-// for that.
+// A host delivers the last metrics and logs of an account after the account's last resource has left the host. So the
+// account counts as served for servedGrace more, which is longer than the longest interval of a flow log. maxServed
+// limits how many such pairs are remembered.
 const servedGrace, maxServed = 15 * time.Minute, 1 << 17
 
 type service struct{ host, account string }
@@ -42,7 +42,7 @@ func (g *Guard) servedWithin(d time.Duration, host, account string) bool {
 	return time.Since(last) < d
 }
 
-// HasRow reports whether a row is in the share of a host.
+// HasRow reports whether a row is replicated to a host.
 func (g *Guard) HasRow(ctx context.Context, host string, key []byte) (bool, error) {
 	return g.inShare(ctx, host, func(s share.Scope) bool { return s.HasRow(key) })
 }

@@ -131,7 +131,7 @@ func (g *Guard) Commit(ctx context.Context, host string, s kv.Shard, b *kv.Batch
 // are not throttled.
 const commitRate, commitBurst, smallBatch = 1 << 20, 2 << 20, 512
 
-// pace waits until the host may commit some bytes.
+// pace waits until the host's rate limit allows a commit of size bytes.
 func (c *call) pace(size int) error {
 	if size <= smallBatch {
 		return nil
@@ -147,7 +147,7 @@ func (g *Guard) Get(ctx context.Context, host string, s kv.Shard, key []byte) (k
 	if s != kv.Control {
 		return kv.Value{}, (&call{Guard: g, host: host, shard: s}).verdict(refuse("read", key))
 	}
-	v, err := g.cfg.Store.Get(ctx, s, key) // first, because the replica then has all that the host knows
+	v, err := g.cfg.Store.Get(ctx, s, key) // read before checking, so that the replica has caught up with the host
 	return (&call{Guard: g, ctx: ctx, host: host, shard: s}).filter(key, v, err)
 }
 

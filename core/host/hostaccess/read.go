@@ -22,31 +22,33 @@ import (
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
-// reach describes which rows of a family a host may read.
+// reach describes which rows under a key prefix a host may read.
 type reach int
 
 const (
 	allRows   reach = iota
-	oneRow          // the key is the prefix
+	oneRow          // only the row whose key equals the prefix
 	byID            // any row, but no scan
-	ownRow          // the id of the host ends the key
-	ownRows         // the id of the host and a slash follow the prefix
-	byAccount       // an account that the host works for follows the prefix
+	ownRow          // only prefix + host id
+	ownRows         // rows under prefix + host id + "/"
+	byAccount       // rows under prefix + account, for accounts that the host serves
 )
 
+// family is a read rule for the rows with a key prefix.
 type family struct {
 	prefix string
 	reach  reach
 }
 
-// families lists the control shard rows that a host may read besides its share. Keep SECURITY.md in sync with it.
+// families lists the control shard rows that a host may read besides its share (the rows replicated to it). Keep
+// SECURITY.md in sync with it.
 func families() (all []family) {
 	add := func(r reach, prefixes ...string) {
 		for _, prefix := range prefixes {
 			all = append(all, family{prefix, r})
 		}
 	}
-	add(byID, records.InstancePrefix, records.VolumePrefix, records.SnapshotPrefix) // see filter
+	add(byID, records.InstancePrefix, records.VolumePrefix, records.SnapshotPrefix) // redacted by filter
 	add(byID, records.UsedPrefix, quota.RecountPrefix)
 	add(ownRow, records.LeasePrefix)
 	add(ownRows, records.AssignmentPrefix, records.VolumeWorkPrefix, records.ObsoleteVolumePrefix)
@@ -64,7 +66,7 @@ func hasPrefix(key []byte, prefix string) bool {
 }
 
 // declared reports whether a family lets the host read a key. If span is not 0, the host may also scan the rows that
-// begin with the same span bytes.
+// share the key's first span bytes.
 func (c *call) declared(key []byte) (ok bool, span int, err error) {
 	if c.shard != kv.Control {
 		return false, 0, nil
@@ -162,8 +164,8 @@ func (c *call) filter(key []byte, v kv.Value, result error) (kv.Value, error) {
 	return v, nil
 }
 
-// isLate reports whether the host could read a row until its account left the host a moment ago. An honest host can
-// still ask for such a row while it stops a load balancer, so the refusal is no sign of an attack.
+// isLate reports whether a row belongs to an account that the host served within the last minute. An honest host may
+// still request such a row while it stops a load balancer, so the refusal does not indicate an attack.
 func (c *call) isLate(key []byte) bool {
 	return c.shard == kv.Control &&
 		slices.ContainsFunc(c.readable,
@@ -171,7 +173,8 @@ func (c *call) isLate(key []byte) bool {
 		c.servedWithin(time.Minute, c.host, controlstore.AccountInKey(key))
 }
 
-// foreignInstance returns the location of an instance, or nil if the host has that instance or one of its volumes.
+// foreignInstance returns an instance record redacted to its location, or nil if the host has that instance or one of
+// its volumes.
 func (c *call) foreignInstance(data []byte) (controlstore.Record, error) {
 	var i records.Instance
 	if err := records.Schema.Decode(data, &i); err != nil || i.Host == c.host || i.MoveTo == c.host {
@@ -186,7 +189,8 @@ func (c *call) foreignInstance(data []byte) (controlstore.Record, error) {
 	return &records.Instance{ID: i.ID, Account: i.Account, Host: i.Host}, nil
 }
 
-// foreignVolume returns the location of a volume, or nil if the host has a copy or an instance of that volume.
+// foreignVolume returns a volume record redacted to its location, or nil if the host has a copy of the volume or an
+// instance that it is attached to.
 func (c *call) foreignVolume(data []byte) (controlstore.Record, error) {
 	var d records.Volume
 	if err := records.Schema.Decode(data, &d); err != nil || d.Host == c.host || d.MirrorHost == c.host {

@@ -50,7 +50,7 @@ func anyVolume(v kv.View, host, account string, match func(*records.Volume) (boo
 }
 
 // NeedsDataKey reports whether a host needs the data key that was made for the volume or snapshot id: for a volume that
-// the host uses, or for the snapshot that such a volume is from.
+// the host uses, or for the snapshot that such a volume was created from.
 func NeedsDataKey(ctx context.Context, store kv.Store, host, id string) (needs bool, err error) {
 	err = kv.Read(ctx, store, kv.Control, func(v kv.View) (err error) {
 		needs, err = anyVolume(v, host, "", func(d *records.Volume) (bool, error) {

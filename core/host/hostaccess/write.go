@@ -18,7 +18,7 @@ import (
 // These limits are far above what hosts need. They exist because a host's writes are replicated to many nodes.
 const (
 	maxBatch   = 4096     // operations and conditions
-	maxText    = 64 << 10 // bytes of an error in a record
+	maxText    = 64 << 10 // bytes of an error message in a record
 	maxPadding = 512      // bytes that a record may have besides the fields that this binary would encode
 )
 
@@ -29,7 +29,7 @@ type writeRule struct {
 }
 
 // writeRules lists what a host may write to the control shard. No prefix may begin with another. A new kind of report
-// belongs in package hostapi. Keep SECURITY.md true.
+// belongs in package hostapi. Keep SECURITY.md in sync.
 func writeRules() []writeRule {
 	return []writeRule{
 		{records.LeasePrefix, (*write).lease},
@@ -40,7 +40,7 @@ func writeRules() []writeRule {
 	}
 }
 
-// write is the check of one batch.
+// write holds the state for authorizing one batch.
 type write struct {
 	*call
 	batch *kv.Batch
@@ -50,6 +50,8 @@ type write struct {
 // change is a record before and after a batch. after is nil if the batch deletes the record.
 type change[T any] struct{ before, after *T }
 
+// checkBatch returns nil if the host may read every row in the batch's conditions, and a writeRule allows every
+// operation.
 func (c *call) checkBatch(b *kv.Batch) error {
 	if c.shard != kv.Control || len(b.Ops)+len(b.Conds) > maxBatch {
 		return fmt.Errorf("%w commit %d operations to shard %d", ErrRefused, len(b.Ops), c.shard)
@@ -114,7 +116,7 @@ func conflict(b *kv.Batch, n int) error {
 	return &kv.ConditionError{Cond: n, Kind: b.Conds[n].Kind, Key: b.Conds[n].Key}
 }
 
-// holds returns ok unless there is an error, which it keeps. A missing row is not an error.
+// holds returns ok && err == nil. It saves err in w.err, unless err is a not-found error.
 func (w *write) holds(ok bool, err error) bool {
 	w.err = cmp.Or(w.err, records.IgnoreNotFound(err))
 	return ok && err == nil
@@ -126,7 +128,7 @@ func (w *write) load(key []byte, into msgp.Unmarshaler) bool {
 	return w.holds(true, err)
 }
 
-// unchanged reports whether the batch requires a row to stay as it was read, which may be absent.
+// unchanged reports whether the batch is conditional on the row still having v's revision, or still being absent.
 func (w *write) unchanged(key []byte, v kv.Value, err error) bool {
 	n := slices.IndexFunc(w.batch.Conds, func(c kv.Cond) bool {
 		return (c.Kind == kv.CondRevision || c.Kind == kv.CondAbsent && v.Revision == 0) && bytes.Equal(c.Key, key)

@@ -12,7 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// publicAddress lets a host change its own claim. The row has a condition, and so is in the host's share.
+// publicAddress lets a host add or remove only its own claim on a public address. The batch must have a condition on
+// the row, so checkBatch has verified that the host may read it.
 func (w *write) publicAddress(op kv.Op, _ string) bool {
 	v, err := w.Get(op.Key)
 	if !w.unchanged(op.Key, v, err) || op.Kind == kv.OpAdd {
@@ -46,6 +47,7 @@ func (w *write) decodeHolder(data []byte) (owner string, others []string, ok boo
 		(len(fields) == 1 || isList && len(fields) == 2)
 }
 
+// natGateway lets a NAT gateway's assigned host set ServedBy to itself, and nothing else.
 func (w *write) natGateway(op kv.Op, _ string) bool {
 	c, ok := changeOf[network.NATGateway](w, op)
 	if !ok || c.before.Host != w.host {
@@ -55,6 +57,7 @@ func (w *write) natGateway(op kv.Op, _ string) bool {
 	return puts(op, c.before)
 }
 
+// frontend lets a host update Failure, Withdrawn and ServedBy of the load balancer nodes assigned to it.
 func (w *write) frontend(op kv.Op, _ string) bool {
 	c, ok := changeOf[network.Frontend](w, op)
 	if !ok || c.after == nil || !slices.Contains(c.before.Hosts(), w.host) ||

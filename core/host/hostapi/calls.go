@@ -15,7 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// The calls. Each request names its Kind, and has the fields that this kind needs. The host is the caller.
+// The RPC endpoints. Each request names its Kind and sets only the fields that this kind needs. The host is identified
+// as the caller.
 
 func reportCall() peer.Endpoint[Report, Outcome] {
 	return peer.Endpoint[Report, Outcome]{Method: 25, Callers: peer.AllNodes,
@@ -33,7 +34,7 @@ func uploadCall() peer.Endpoint[Transfer, Outcome] {
 }
 
 const (
-	blocksPerCall   = 16      // with data, in an upload
+	blocksPerCall   = 16      // nonzero blocks per upload call
 	indexesPerCall  = 1024    // block indexes per upload call, including all-zero blocks
 	pieceLen        = 4 << 20 // bytes of a file in one response
 	statusesPerCall = 100
@@ -53,7 +54,7 @@ type Report struct {
 	Text   string `json:",omitempty"`
 	Flag   bool   `json:",omitempty"`
 	Number int64  `json:",omitempty"`
-	Bottom uint32 `json:",omitempty"` // a layer
+	Bottom uint32 `json:",omitempty"` // the volume's lowest layer, for VolumeFilled
 
 	Observation records.Observation     `json:",omitzero"`
 	Disk        records.Disk            `json:",omitzero"`
@@ -92,7 +93,7 @@ func (r *Report) instanceOn(host string) *records.Instance {
 	return i
 }
 
-// seenVolume is like seenInstance.
+// seenVolume holds the fields that reveal whether a report on a volume is out of date.
 type seenVolume struct {
 	PlacementEpoch, Layer uint32
 	Modification          records.Modification
@@ -127,7 +128,7 @@ type Transfer struct {
 // Outcome is the response to all calls.
 type Outcome struct {
 	Failure *failure `json:",omitempty"`
-	Index   kv.Index `json:",omitempty"` // commit index of the commit of a report
+	Index   kv.Index `json:",omitempty"` // index of the report's commit
 
 	Flag   bool          `json:",omitempty"`
 	Number int64         `json:",omitempty"`
@@ -156,7 +157,8 @@ type failure struct {
 	Sentinel int // the index in sentinels, or -1
 }
 
-// outcome returns the results of a handler. Only an error after which another node may succeed fails the call.
+// outcome converts a handler's result to a response. An error fails the RPC only if another node might succeed. Other
+// errors are returned in Outcome.Failure.
 func outcome(out Outcome, err error) (Outcome, error) {
 	if err == nil {
 		return out, nil
@@ -173,7 +175,7 @@ func outcome(out Outcome, err error) (Outcome, error) {
 	return Outcome{Failure: f, Index: out.Index}, nil
 }
 
-// result returns the error of a call.
+// result is the inverse of outcome: it converts Outcome.Failure back to an error.
 func result(out Outcome, err error) (Outcome, error) {
 	f := out.Failure
 	if err != nil || f == nil {

@@ -25,7 +25,8 @@ type Client struct {
 	Call, Bulk peer.Transport
 }
 
-// report sends a report on a subject. It repeats the report while the subject's row changes in between.
+// report sends a report with the current revision of its subject's row, and retries if that revision turns out to be
+// outdated.
 func (c *Client) report(ctx context.Context, of subject, r *Report) (out Outcome, err error) {
 	row := of.row(c.Host, r)
 	r.Text = clip(r.Text)
@@ -47,7 +48,7 @@ func (c *Client) report(ctx context.Context, of subject, r *Report) (out Outcome
 	return out, err
 }
 
-// notify is report for a report that has no result, and that is ignored if its subject has left the host.
+// notify is like report, but discards the result and succeeds if the subject has left the host.
 func (c *Client) notify(ctx context.Context, of subject, r *Report) error {
 	if _, err := c.report(ctx, of, r); !errors.Is(err, errNotOwn) {
 		return err
@@ -56,7 +57,7 @@ func (c *Client) notify(ctx context.Context, of subject, r *Report) error {
 }
 
 func clip(text string) string {
-	if len(text) <= maxText/4 { // JSON replaces a byte that is not UTF-8 with three
+	if len(text) <= maxText/4 { // leaves room for JSON to expand each invalid UTF-8 byte to three
 		return text
 	}
 	return strings.ToValidUTF8(text[:maxText/4], "")

@@ -47,6 +47,7 @@ type content struct {
 	isFile   bool
 }
 
+// grant is a cached decision that a host may read some content.
 type grant struct {
 	from  records.Content // source content of a snapshot
 	found time.Time
@@ -79,7 +80,8 @@ func (s *Server) read(ctx context.Context, host string, r *Transfer) (out Outcom
 	return out, err
 }
 
-// mayRead returns errNotOwn unless a host needs some content. It also returns the key of a snapshot.
+// mayRead returns errNotOwn unless one of the host's resources is created from c. For a snapshot, it returns the
+// content record, which includes the sealed key.
 func (s *Server) mayRead(ctx context.Context, c content) (records.Content, error) {
 	if g, ok := s.grants.Get(c); ok && time.Since(g.found) < grantLife {
 		return g.from, nil
@@ -204,7 +206,7 @@ func (s *Server) pendingOn(ctx context.Context, host, id string) (*records.Snaps
 	return p, d, nil
 }
 
-// write stores blocks of a snapshot that has a number of blocks.
+// write validates and stores uploaded blocks. count is the snapshot's size in blocks.
 func (s *Server) write(ctx context.Context, p *records.Snapshot, count int64, r *Transfer) error {
 	if len(r.Data) != len(r.Blocks)*chunk.Size || len(r.Blocks)+len(r.Zeros) > indexesPerCall {
 		return malformed(r.Kind)

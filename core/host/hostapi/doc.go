@@ -6,8 +6,8 @@
 // # Guarantees
 //
 //   - A report changes only the host's own record, and its instances, volumes, pending snapshots and fast restores.
-//   - A report on an instance, a volume or the host takes effect only while that row is as the host has last read it.
-//     So a call that arrives late changes nothing. After a report, the host's reads include its effect.
+//   - A report on an instance, a volume or the host takes effect only while that row is unchanged since the host read
+//     it. So a call that arrives late changes nothing. After a report, the host's reads include its effect.
 //   - A host reads only the files and the blocks that its instances, volumes, fast restores and warm images are created
 //     from. Access expires at most a minute after the host stops needing them.
 //   - A host writes only the blocks of the pending snapshots of its volumes. The node hashes and encrypts them, so a

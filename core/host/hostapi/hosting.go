@@ -14,7 +14,7 @@ import (
 )
 
 // Hosting is the hosting.Service of a compute-only host. It reads as that service does, and sends each report to a
-// node, where the method of hosting.Service with the same name runs.
+// storage node, where the method of hosting.Service with the same name runs.
 type Hosting struct {
 	*hosting.Service
 	Client  *Client
@@ -45,31 +45,31 @@ func (h Hosting) onOwnVolume(ctx context.Context, r *Report) error {
 	return err
 }
 
-// Report is a report.
+// Report forwards the call to a storage node.
 func (h Hosting) Report(ctx context.Context, account, id string, o records.Observation) error {
 	return h.onInstance(ctx, &Report{Kind: kindReport, Account: account, ID: id, Observation: o})
 }
 
-// Delay is a report.
+// Delay forwards the call to a storage node.
 func (h Hosting) Delay(ctx context.Context, account, id string, boot uint32, text string) error {
 	return h.onInstance(ctx, &Report{
 		Kind: kindDelay, Account: account, ID: id, Instance: seenInstance{Boot: boot}, Text: text,
 	})
 }
 
-// ReportVariables is a report.
+// ReportVariables forwards the call to a storage node.
 func (h Hosting) ReportVariables(ctx context.Context, seen *records.Instance, variables []byte) error {
 	r := instanceReport(kindVariables, seen)
 	r.Data = variables
 	return h.onInstance(ctx, r)
 }
 
-// ReportAttachment is a report.
+// ReportAttachment forwards the call to a storage node.
 func (h Hosting) ReportAttachment(ctx context.Context, account, instance string, seen records.Disk, has bool) error {
 	return h.onInstance(ctx, &Report{Kind: kindAttachment, Account: account, ID: instance, Disk: seen, Flag: has})
 }
 
-// ReportInterface is a report.
+// ReportInterface forwards the call to a storage node.
 func (h Hosting) ReportInterface(
 	ctx context.Context, seen *records.Instance, c records.InterfaceChange, has bool,
 ) error {
@@ -78,24 +78,24 @@ func (h Hosting) ReportInterface(
 	return h.onInstance(ctx, r)
 }
 
-// FinishMove is a report.
+// FinishMove forwards the call to a storage node.
 func (h Hosting) FinishMove(ctx context.Context, seen *records.Instance) error {
 	return h.onInstance(ctx, instanceReport(kindFinishMove, seen))
 }
 
-// FailMove is a report.
+// FailMove forwards the call to a storage node.
 func (h Hosting) FailMove(ctx context.Context, seen *records.Instance, why string) error {
 	r := instanceReport(kindFailMove, seen)
 	r.Text = why
 	return h.onInstance(ctx, r)
 }
 
-// RetryMove is a report.
+// RetryMove forwards the call to a storage node.
 func (h Hosting) RetryMove(ctx context.Context, seen *records.Instance) error {
 	return h.onInstance(ctx, instanceReport(kindRetryMove, seen))
 }
 
-// ReportStatus is a report.
+// ReportStatus forwards the call to a storage node.
 func (h Hosting) ReportStatus(ctx context.Context, reports []hosting.StatusReport) (failed error) {
 	for some := range slices.Chunk(reports, statusesPerCall) {
 		failed = errors.Join(failed, h.Client.notify(ctx, ownRows, &Report{Kind: kindStatus, Statuses: some}))
@@ -103,7 +103,8 @@ func (h Hosting) ReportStatus(ctx context.Context, reports []hosting.StatusRepor
 	return failed
 }
 
-// PlaceVolume is a report. Hosts check their mirrors often, so it calls a node only if the placement would change.
+// PlaceVolume forwards the call to a storage node. Hosts check their mirrors often, so it calls a node only if the
+// placement would change.
 func (h Hosting) PlaceVolume(ctx context.Context, seen *records.Volume) (*records.Volume, error) {
 	if d, err := h.Service.PlaceVolume(kv.WithDryRun(ctx), seen); err == nil {
 		return d, nil
@@ -118,29 +119,29 @@ func (h Hosting) PlaceVolume(ctx context.Context, seen *records.Volume) (*record
 	return d, err
 }
 
-// MarkMirrorStale is a report.
+// MarkMirrorStale forwards the call to a storage node.
 func (h Hosting) MarkMirrorStale(ctx context.Context, seen *records.Volume) error {
 	return h.onOwnVolume(ctx, volumeReport(kindStale, seen))
 }
 
-// MarkMirrorInSync is a report.
+// MarkMirrorInSync forwards the call to a storage node.
 func (h Hosting) MarkMirrorInSync(ctx context.Context, seen *records.Volume) error {
 	return h.onOwnVolume(ctx, volumeReport(kindInSync, seen))
 }
 
-// VolumeMoved is a report.
+// VolumeMoved forwards the call to a storage node.
 func (h Hosting) VolumeMoved(ctx context.Context, seen *records.Volume) error {
 	return h.onOwnVolume(ctx, volumeReport(kindMoved, seen))
 }
 
-// LayerAdded is a report.
+// LayerAdded forwards the call to a storage node.
 func (h Hosting) LayerAdded(ctx context.Context, seen *records.Volume, n uint32) error {
 	r := volumeReport(kindLayer, seen)
 	r.Number = int64(n)
 	return h.onOwnVolume(ctx, r)
 }
 
-// NextLayer is a report.
+// NextLayer forwards the call to a storage node.
 func (h Hosting) NextLayer(ctx context.Context, seen *records.Volume) (uint32, error) {
 	out, err := h.Client.report(ctx, aVolume, volumeReport(kindNext, seen))
 	if errors.Is(err, errNotOwn) {
@@ -149,38 +150,38 @@ func (h Hosting) NextLayer(ctx context.Context, seen *records.Volume) (uint32, e
 	return uint32(out.Number), err
 }
 
-// VolumeCreated is a report.
+// VolumeCreated forwards the call to a storage node.
 func (h Hosting) VolumeCreated(ctx context.Context, seen *records.Volume, problem string) error {
 	r := volumeReport(kindCreated, seen)
 	r.Text = problem
 	return h.Client.notify(ctx, aVolume, r)
 }
 
-// VolumeFilling is a report.
+// VolumeFilling forwards the call to a storage node.
 func (h Hosting) VolumeFilling(ctx context.Context, seen *records.Volume, percent int, problem string) error {
 	r := volumeReport(kindFilling, seen)
 	r.Number, r.Text = int64(percent), problem
 	return h.Client.notify(ctx, aVolume, r)
 }
 
-// VolumeFilled is a report.
+// VolumeFilled forwards the call to a storage node.
 func (h Hosting) VolumeFilled(ctx context.Context, seen *records.Volume, top, bottom uint32) error {
 	r := volumeReport(kindFilled, seen)
 	r.Number, r.Bottom = int64(top), bottom
 	return h.Client.notify(ctx, aVolume, r)
 }
 
-// VolumeModified is a report.
+// VolumeModified forwards the call to a storage node.
 func (h Hosting) VolumeModified(ctx context.Context, seen *records.Volume) error {
 	return h.Client.notify(ctx, aVolume, volumeReport(kindModified, seen))
 }
 
-// VolumeMerged is a report.
+// VolumeMerged forwards the call to a storage node.
 func (h Hosting) VolumeMerged(ctx context.Context, seen *records.Volume) error {
 	return h.Client.notify(ctx, aVolume, volumeReport(kindMerged, seen))
 }
 
-// VolumesFrozen is a report.
+// VolumesFrozen forwards the call to a storage node.
 func (h Hosting) VolumesFrozen(ctx context.Context, _, account string, layers map[string]uint32, quiesced bool) error {
 	if len(layers) == 0 {
 		return nil
@@ -192,7 +193,7 @@ func (h Hosting) VolumesFrozen(ctx context.Context, _, account string, layers ma
 	return err
 }
 
-// VolumeDeleted is a report.
+// VolumeDeleted forwards the call to a storage node.
 func (h Hosting) VolumeDeleted(ctx context.Context, host, id string) error {
 	account, err := h.VolumeAccount(ctx, host, id)
 	if account == "" {
@@ -201,30 +202,30 @@ func (h Hosting) VolumeDeleted(ctx context.Context, host, id string) error {
 	return h.Client.notify(ctx, aVolume, &Report{Kind: kindDeleted, Account: account, ID: id})
 }
 
-// ObsoleteVolumeRemoved is a report.
+// ObsoleteVolumeRemoved forwards the call to a storage node.
 func (h Hosting) ObsoleteVolumeRemoved(ctx context.Context, _, id string, token kv.Index) error {
 	return h.Client.notify(ctx, ownRows, &Report{Kind: kindObsolete, ID: id, Number: int64(token)})
 }
 
-// SetHost is a report.
+// SetHost forwards the call to a storage node.
 func (h Hosting) SetHost(ctx context.Context, host records.Host) (before records.Host, err error) {
 	out, err := h.Client.report(ctx, theHost, &Report{Kind: kindHost, Host: &host})
 	return *cmp.Or(out.Host, &before), err
 }
 
-// SetHostState is a report.
+// SetHostState forwards the call to a storage node.
 func (h Hosting) SetHostState(ctx context.Context, seen *records.HostUsage, problem string) error {
 	return h.Client.notify(ctx, theHost, &Report{
 		Kind: kindHostState, Host: &records.Host{LostAt: seen.LostAt}, Flag: seen.Expired, Text: problem,
 	})
 }
 
-// HostBooted is a report.
+// HostBooted forwards the call to a storage node.
 func (h Hosting) HostBooted(ctx context.Context, _, bootID string) error {
 	return h.Client.notify(ctx, theHost, &Report{Kind: kindBooted, Host: &records.Host{BootID: bootID}})
 }
 
-// ReportDisk is a report.
+// ReportDisk forwards the call to a storage node.
 func (h Hosting) ReportDisk(ctx context.Context, _ string, disk records.HostDisk) error {
 	return h.Client.notify(ctx, theHost, &Report{Kind: kindDisk, Host: &records.Host{Disk: disk}})
 }

@@ -51,8 +51,8 @@ const (
 	kindWarmed     = "ImageWarmed"
 )
 
-// reportKind describes what a report is about, and applies the report after the subject has been found to be the
-// host's.
+// reportKind defines a kind of report: the type of resource that it concerns, and the function that applies it once the
+// host's ownership is verified.
 type reportKind struct {
 	subject subject
 	apply   func(ctx context.Context, host string, r *Report, out *Outcome) error
@@ -200,7 +200,7 @@ func hostKinds(c *controlplane.Services) map[string]reportKind {
 	}
 }
 
-// plausible reports whether the record of a host has a size and numbers that its many readers can bear.
+// plausible reports whether a host record's size and values are within limits that are safe for its many readers.
 func plausible(h *records.Host) bool {
 	const maxName, maxRecord, maxCapacity = 255, 64 << 10, 1 << 40
 	return h.Msgsize() <= maxRecord && max(len(h.Address), len(h.TunnelKey), len(h.BootID)) <= maxName &&
@@ -208,16 +208,17 @@ func plausible(h *records.Host) bool {
 		min(h.VCPUs, h.MemoryMiB) >= 0 && max(h.VCPUs, h.MemoryMiB) <= maxCapacity
 }
 
-// checkTunnel rejects a key for the address of another host, and the key of another host. The host would otherwise get
-// or disturb the packets for that host.
+// checkTunnel rejects a host record that claims another host's address or tunnel key. The host could otherwise
+// intercept or disrupt that host's packets.
 func checkTunnel(ctx context.Context, store *records.Store, h *records.Host) error {
 	address, _ := netip.ParseAddr(h.Address)
-	if h.TunnelKey == "" || !address.IsValid() || address.IsLoopback() { // no tunnel leads there
+	if h.TunnelKey == "" || !address.IsValid() || address.IsLoopback() { // this host has no tunnel
 		return nil
 	}
 	refusal := errs.New(errs.Denied, "", "A compute-only node may not name the address or the key of another host.")
 	key, err := base64.StdEncoding.DecodeString(h.TunnelKey)
-	if err != nil || base64.StdEncoding.EncodeToString(key) != h.TunnelKey { // a key has only one spelling
+	// Require the canonical encoding, because keys are compared as text.
+	if err != nil || base64.StdEncoding.EncodeToString(key) != h.TunnelKey {
 		return refusal
 	}
 	return store.View(ctx, func(v kv.View) error {

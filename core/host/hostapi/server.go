@@ -118,10 +118,10 @@ const (
 	theHost
 	aFastRestore // Text holds the zone
 	anImage
-	ownRows // the function of the kind changes only rows that name the host
+	ownRows // no single row; the handler changes only rows that name the host
 )
 
-// row returns the row whose revision a report has, or nil.
+// row returns the key of the row that Report.Revision refers to, or nil.
 func (of subject) row(host string, r *Report) []byte {
 	switch of {
 	case anInstance:
@@ -147,7 +147,8 @@ func (s *Server) checkSubject(ctx context.Context, host string, of subject, r *R
 	switch {
 	case records.IgnoreNotFound(err) != nil:
 		return err
-	case of != theHost && controlstore.Field("ho")(row, v.Data) != host: // also if the row is gone
+	case of != theHost && controlstore.Field("ho")(row, v.Data) != host:
+		// "ho" is the Host field; a missing row also fails here.
 		return errNotOwn
 	case v.Revision != r.Revision:
 		return cluster.ErrOutdated
@@ -159,8 +160,8 @@ func (s *Server) checkSubject(ctx context.Context, host string, of subject, r *R
 	return nil
 }
 
-// checkImage lets a host report that it has warmed an image of its share. Only a host of the image's owner may report a
-// failure, which disables fast launch on all hosts.
+// checkImage lets a host report that it has warmed an image that is replicated to it. Only a host that serves the
+// image's owner may report a failure, which disables fast launch on all hosts.
 func (s *Server) checkImage(ctx context.Context, host string, r *Report) error {
 	ok, err := s.cfg.Shares().HasRow(ctx, host, records.ImageRow(r.ID))
 	if ok && r.Text != "" {

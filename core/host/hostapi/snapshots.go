@@ -18,7 +18,8 @@ type Snapshots struct {
 	Logger *slog.Logger
 }
 
-// step makes a call that is ignored if its snapshot has ended. Afterwards the host's reads include its effect.
+// step makes an upload call, and ignores the error if the snapshot is no longer pending. Afterwards the host's reads
+// include its effect.
 func (s Snapshots) step(ctx context.Context, r *Transfer) (Outcome, error) {
 	defer s.Client.Store.Delegated(0, false)
 	out, err := s.Client.upload(ctx, r)
@@ -28,13 +29,13 @@ func (s Snapshots) step(ctx context.Context, r *Transfer) (Outcome, error) {
 	return out, err
 }
 
-// BeginUpload is a call. It returns no key, because the node encrypts the blocks.
+// BeginUpload forwards the call to a storage node. It returns no key, because the node encrypts the blocks.
 func (s Snapshots) BeginUpload(ctx context.Context, id string) (_ chunk.Key, pending bool, err error) {
 	out, err := s.step(ctx, &Transfer{Kind: uploadBegin, ID: id})
 	return chunk.Key{}, out.Flag, err
 }
 
-// Charged is like the method of snapshot.Service.
+// Charged is like [snapshot.Service.Charged], but asks a storage node to allow the bytes.
 func (s Snapshots) Charged(ctx context.Context, id string, from chunk.Source) chunk.Source {
 	return snapshot.ChargeBy(from, func(need int64) (int64, error) {
 		out, err := s.Client.upload(ctx, &Transfer{Kind: uploadAllow, ID: id, Number: need})
@@ -42,7 +43,7 @@ func (s Snapshots) Charged(ctx context.Context, id string, from chunk.Source) ch
 	})
 }
 
-// UploadProgress is like the method of snapshot.Service.
+// UploadProgress returns a function that reports an upload's progress to a storage node, at most once a second.
 func (s Snapshots) UploadProgress(ctx context.Context, id string) func(percent int) error {
 	return snapshot.EverySecond(func(percent int) error {
 		_, err := s.Client.upload(ctx, &Transfer{Kind: uploadProgress, ID: id, Number: int64(percent)})
@@ -50,7 +51,7 @@ func (s Snapshots) UploadProgress(ctx context.Context, id string) func(percent i
 	})
 }
 
-// FinishUpload is a report.
+// FinishUpload forwards the call to a storage node.
 func (s Snapshots) FinishUpload(ctx context.Context, id string, err error) error {
 	switch problem := snapshot.UploadProblem(err); {
 	case err == nil, errors.Is(err, chunk.ErrSealed):
@@ -65,20 +66,20 @@ func (s Snapshots) FinishUpload(ctx context.Context, id string, err error) error
 	return err
 }
 
-// FailSnapshot is a report.
+// FailSnapshot forwards the call to a storage node.
 func (s Snapshots) FailSnapshot(ctx context.Context, id, problem string) error {
 	_, err := s.step(ctx, &Transfer{Kind: uploadFail, ID: id, Text: clip(problem)})
 	return err
 }
 
-// FastRestoreEnabled is a report.
+// FastRestoreEnabled forwards the call to a storage node.
 func (s Snapshots) FastRestoreEnabled(ctx context.Context, f records.FastRestore) error {
 	return s.Client.notify(ctx, aFastRestore, &Report{
 		Kind: kindRestoreOn, Account: f.From.Account, ID: f.From.Snapshot, Text: f.Zone,
 	})
 }
 
-// DisableFastRestore is a report.
+// DisableFastRestore forwards the call to a storage node.
 func (s Snapshots) DisableFastRestore(ctx context.Context, f *records.FastRestore) error {
 	return s.Client.notify(ctx, aFastRestore, &Report{
 		Kind: kindRestoreOff, Account: f.From.Account, ID: f.From.Snapshot, Text: f.Zone,
@@ -91,7 +92,7 @@ type Images struct {
 	Client *Client
 }
 
-// ImageWarmed is a report.
+// ImageWarmed forwards the call to a storage node.
 func (s Images) ImageWarmed(ctx context.Context, seen *records.Image, problem string) error {
 	return s.Client.notify(ctx, anImage, &Report{
 		Kind: kindWarmed, Account: seen.Account, ID: seen.ID, Number: seen.FastLaunch.RequestedAt, Text: problem,

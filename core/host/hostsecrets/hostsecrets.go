@@ -3,7 +3,7 @@
 //
 // # Guarantees
 //
-// A [Server] returns only these, and never a key that opens another secret:
+// A [Server] returns only these, and never a key that decrypts another secret:
 //
 //   - the user data and the role credentials of an instance that the metadata store assigns to the calling host;
 //   - the private key of a certificate that a load balancer on the calling host uses, and its secrets for OIDC;
@@ -134,6 +134,7 @@ func (s Server) sign(ctx context.Context, host string, r *request) (response, er
 	return response{Plain: []byte(text)}, err
 }
 
+// perform returns the requested secret if the calling host is entitled to it.
 func (s Server) perform(ctx context.Context, host string, r *request) (out response, err error) {
 	context := string(r.Context)
 	instance, isUserData := strings.CutPrefix(context, records.UserDataContext(""))
@@ -228,7 +229,7 @@ func (c Client) IssueCredentials(ctx context.Context, r metadata.RoleRequest) (i
 	return out.Credentials, err
 }
 
-// maxTokenKeys is more than the instances of a host.
+// maxTokenKeys is the size of the token key cache. It exceeds the number of instances on any host.
 const maxTokenKeys = 4096
 
 // WithKeys returns a source whose instances get their keys and signatures from the client. The key for an instance's

@@ -14,7 +14,8 @@ const systemctlTimeout = 30 * time.Second
 func GoingDown(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
-	state, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output() // fails in all states but one
+	// Exits nonzero in every state except "running".
+	state, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output()
 	return strings.TrimSpace(string(state)) == "stopping"
 }
 

@@ -1,6 +1,6 @@
-// Package supervisor starts this server's work as a host of instances. It opens the hypervisor and the agent in the
-// background and keeps trying until both are there, because the hypervisor may start slowly or later, and S3 must not
-// wait for it.
+// Package supervisor starts the components with which this server runs instances. It opens the hypervisor and the agent
+// in the background and keeps trying until both are open, because the hypervisor may start slowly or later, and S3 must
+// not wait for it.
 //
 // At any time the package can say why no instances run. A call for the agent fails at once while the agent is not open.
 //

@@ -48,7 +48,7 @@ func (s *Service) planKey(b *kv.Batch, account, user, id string, secret Secret) 
 	return key, err
 }
 
-// keyUnused returns a check for update that no other account has an access key.
+// keyUnused returns a check for [Service.update] that fails if another account has the access key id.
 func (c *cache) keyUnused(id, account string) func() error {
 	return func() error {
 		if k, err := c.key(id); err != nil || k.ID == "" || k.Account == account {

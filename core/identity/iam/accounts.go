@@ -13,16 +13,16 @@ import (
 // MaxAccounts is the maximum number of accounts that CreateAccount allows, including closed accounts.
 const MaxAccounts = 10000
 
-// CreateAccount creates a member of the organization in one commit, with a root that has no access key and is named
-// after the account's id, and with a role for administrators that trusts the account of the server's root. The error is
-// of kind Exists if another account has the e-mail address.
+// CreateAccount creates a member account of the organization in one commit. Its root user is named after the account id
+// and has no access key. It also gets an administrator role that trusts the account of the server's root user. The
+// error is of kind Exists if another account has the e-mail address.
 func (s *Service) CreateAccount(ctx context.Context, name, email, role string) (made Account, err error) {
 	if err := cmp.Or(checkText("display name", name), checkText("e-mail address", email)); err != nil {
 		return made, err
 	}
 	err = s.update(ctx, "", "iam.CreateAccount", func(b *kv.Batch) error {
 		d := s.cache.dir
-		a, err := s.newAccount(d, "", name, email, 0) // until an unused id is found
+		a, err := s.newAccount(d, "", name, email, 0) // only to pick an unused id
 		if err != nil {
 			return err
 		}

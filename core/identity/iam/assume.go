@@ -29,7 +29,7 @@ type AssumeRole struct {
 	Session   string // name of the session, which its ARN shows
 	Seconds   int    // length of the session
 	Context   map[string][]string
-	Code      Code // the zero value means none
+	Code      Code // MFA code; the zero value means none
 	SessionOptions
 }
 
@@ -71,7 +71,8 @@ func (si *SessionIssuer) issueForRole(
 		return Credential{}, invalid("The requested DurationSeconds exceeds the MaxSessionDuration set for this role.")
 	}
 	ses := session{Name: a.Session, SessionOptions: a.SessionOptions, Keys: keys}
-	if from := a.Principal.session; from != nil { // as in AWS, a code in the call counts only for the call
+	// As in AWS, an MFA code in this call does not carry over to the session.
+	if from := a.Principal.session; from != nil {
 		ses.SignIn, ses.MFA, ses.Via = from.SignIn, from.MFA, from.Via
 	}
 	if caller := a.Principal.AccountID; caller != "" && caller != r.Account && !slices.Contains(ses.Via, caller) {
@@ -167,7 +168,8 @@ type ServiceRole struct {
 	Seconds int                 // 0 means DefaultSession; the role's maximum does not apply
 	Context map[string][]string // condition keys for the trust policy, such as aws:sourcearn
 	Keys    map[string][]string // condition keys of the session's requests
-	// Work names the resource that gets the session, as table.Authority does. Suspended work gets no session.
+	// Work identifies the resource that will use the session, by its table.Authority name. No session is issued while
+	// that resource is suspended after a compromise.
 	Work string
 }
 
@@ -230,7 +232,8 @@ func (si *SessionIssuer) timeOfCode(ctx context.Context, who *Principal, code Co
 	return time.Now().Unix(), si.iam.MFA.Verify(ctx, who, code)
 }
 
-// FederationToken returns credentials of a federated user, authorization both the user and the session policies allow.
+// FederationToken returns credentials for a federated user, who may do only what both the user's policies and the
+// session policies allow.
 func (si *SessionIssuer) FederationToken(
 	ctx context.Context, who Principal, name string, seconds int, o SessionOptions, given map[string][]string,
 ) (Credential, error) {

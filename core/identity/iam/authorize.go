@@ -31,12 +31,12 @@ const AccessDenied errs.Reason = "AccessDenied"
 //   - A sign-in without MFA can only enrol a device if the operator demands MFA. See [Demand].
 //   - In an account that is guarded against a paired region, nobody may weaken retention locks or KMS keys. See
 //     [Sharing].
-//   - Everything else is denied, and so is every request of others for a resource of a closed account.
+//   - Everything else is denied, and so is every cross-account request for a resource of a closed account.
 //
 // If a request has several values for a single-valued condition key, it must be allowed with each value separately.
 // Otherwise one permitted value could carry a forbidden one past the policy.
 //
-// All decisions of a request share its [Budget]. Once its client has left, the error is of kind Canceled.
+// All decisions of a request share its [Budget]. Once its client has disconnected, the error is of kind Canceled.
 func (s *Service) Authorize(_ context.Context, r Request) error {
 	p := &r.Principal
 	if err := p.Budget.check(false); err != nil {
@@ -87,11 +87,12 @@ type evaluation struct {
 	facts map[string][]string // cached result of Principal.Facts
 	seen  map[string][]string // if not nil, collects the condition keys that statements reference
 	err   error               // error of Existing or of the metadata store; no decision is valid then
-	picks []pick              // in the order in which statements asked for their keys
+	picks []pick              // the value being tried for each key with several values, in lookup order
 
 	service *Service
 }
 
+// evaluate prepares a pooled evaluation for a request, with the policies that apply to it.
 func (s *Service) evaluate(r *Request) *evaluation {
 	e, ok := s.evaluations.Get().(*evaluation)
 	if !ok {
@@ -110,6 +111,8 @@ func (s *Service) evaluate(r *Request) *evaluation {
 	return e
 }
 
+// decide evaluates the policies once for each combination of values of single-valued condition keys. It returns nil
+// only if every combination is allowed.
 func (e *evaluation) decide() error {
 	if e.err != nil {
 		return e.err
@@ -120,7 +123,7 @@ func (e *evaluation) decide() error {
 	if e.Principal.confined != free && !e.admitEnrolment() {
 		return e.denied(policy.ExplicitDeny, demandForMFA)
 	}
-	var refusal error // an explicit deny for a later value takes its place, because some callers accept an implicit one
+	var refusal error // a later explicit deny overrides this, because some callers tolerate an implicit one
 	for n, most := 1, spareDecisions; ; n++ {
 		decision, by := e.limitByEndpoint(policy.DecideByType(&e.query, &e.docs))
 		e.noteOwner(decision)
@@ -131,7 +134,7 @@ func (e *evaluation) decide() error {
 			return e.denied(decision, by)
 		case decision != policy.Allowed && refusal == nil:
 			refusal = e.denied(decision, by)
-			e.seen = nil // belongs to the refusal
+			e.seen = nil // the Denial now owns the map
 		}
 		if !e.pickNext() {
 			return refusal
@@ -154,7 +157,7 @@ func (s *Service) policiesOf(p *Principal) (docs policy.Documents, err error) {
 	s.cache.RLock()
 	d := s.cache.dir
 	r := d.byID[p.entity.ID]
-	if r == nil { // the account may have been dropped during the request
+	if r == nil { // the account may have been evicted during the request
 		s.cache.RUnlock()
 		if d, err = s.cache.lock(p.entity.Account); err != nil {
 			return policy.Documents{Identity: []*policy.Document{blanket(p.entity.arn, policy.Deny)}}, err
@@ -264,6 +267,8 @@ func (e *evaluation) organization(account string) string {
 	return id
 }
 
+// requestKey looks up a condition key in the principal's tags, the request context, the session and Principal.Facts, in
+// that order. Existing object tags are loaded on first use.
 func (e *evaluation) requestKey(key string) []string {
 	p := &e.Principal
 	if name, ok := strings.CutPrefix(key, "aws:principaltag/"); ok {

@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// awsAccount represents an account in the ARNs of AWS's managed policies.
+// awsAccount is the account field in the ARNs of AWS's managed policies.
 const awsAccount = "aws"
 
 // MaxAddedPolicies is the maximum number of AWS's policies that the operator may add.

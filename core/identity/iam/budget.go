@@ -17,11 +17,11 @@ const (
 	// freeSteps is the work that each decision may do without using the budget. Usual policies need far fewer, so a
 	// request with a thousand items is limited only by the number of its items.
 	freeSteps = 64 << 10
-	// decisionsPerCheck is after how many decisions a request looks whether its client is still there.
+	// decisionsPerCheck is the number of decisions between checks for a disconnected client.
 	decisionsPerCheck = 64
 )
 
-// SlowDown is the error reason for a costly unsigned request that the limits of the policy's owner refuse.
+// SlowDown is the error reason for an expensive anonymous request that exceeds the policy owner's request limits.
 const SlowDown errs.Reason = "SlowDown"
 
 // Budget limits the CPU cost of one request. A tenant controls both the policies and the number of items in the
@@ -55,8 +55,8 @@ func (b *Budget) Spend(steps int) bool {
 	return b.spent.Add(int64(steps)) <= RequestSteps
 }
 
-// check returns an error if the request is throttled, or if its client has left. Unless now is set, it looks for the
-// client only occasionally.
+// check returns an error if the request is throttled, or if its client has disconnected. Unless now is set, it checks
+// the connection only occasionally.
 func (b *Budget) check(now bool) error {
 	if b == nil || b.Client == nil {
 		return nil
@@ -74,8 +74,8 @@ func (b *Budget) check(now bool) error {
 	return nil
 }
 
-// withinBudget calls decide, which returns the steps that it has taken, until it has kept within its limit. The first
-// limit is freeSteps. If those are too few, the second call gets the rest of the budget of r's principal.
+// withinBudget calls decide with a limit of freeSteps. If decide reports more steps than that, it is called once more
+// with the rest of the request's budget, and the excess is charged to that budget.
 func (s *Service) withinBudget(r *Request, decide func(limit int) (steps int)) error {
 	b := r.Principal.Budget
 	if b != nil && b.spent.Load() > RequestSteps {

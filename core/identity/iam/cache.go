@@ -26,20 +26,21 @@ const (
 	// DefaultCacheBytes is the default of Config.CacheBytes.
 	DefaultCacheBytes = 64 << 20
 
-	readTimeout = 30 * time.Second // read timeout of a read of the replica, with the wait for the follower
+	readTimeout = 30 * time.Second // bounds a replica read, including the wait for the cache to catch up
 )
 
-// cache guards the directory and keeps it within a bound. The directory always shows one commit of the metadata store,
-// and has either all rows of an account or none. No method reads the metadata store while it holds the lock.
+// cache guards the directory (IAM's in-memory state) and limits its size. The directory always reflects one commit of
+// the metadata store, and has either all rows of an account or none. No method reads the metadata store while it holds
+// the lock.
 type cache struct {
 	store, replica kv.Store
 	sealer         *Sealer
 	log            *slog.Logger
-	limit          int // see Config.CacheBytes; 0 on a compute-only host, which keeps all that it follows
+	limit          int // see Config.CacheBytes; 0 on a compute-only host, which keeps all rows replicated to it
 
 	rows       *controlstore.Follower
 	generation atomic.Uint64 // counts the changes of the directory; written under the lock
-	saveSoon   chan struct{} // asks for the times of last use to be stored
+	saveSoon   chan struct{} // requests an early flush of last-used times
 
 	index struct {
 		lock.Mutex
@@ -58,16 +59,16 @@ func unreadable(err error) error {
 	return &errs.E{Op: "iam.Read", Kind: errs.Unavailable, Err: fmt.Errorf("%w: %w", ErrUnreadable, err)}
 }
 
-// view calls read with a snapshot of the node's replica, which is at least as new as the directory. The context is not
-// that of a request, so that a lookup has the same outcome whether or not its account is in memory.
+// view calls read with a snapshot of the node's replica, which is at least as new as the directory. It does not use the
+// request's context, so that a lookup has the same outcome whether or not its account is in memory.
 func (c *cache) view(read func(context.Context, kv.View) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	return unreadable(kv.Read(ctx, c.replica, kv.Control, func(v kv.View) error { return read(ctx, v) }))
 }
 
-// lock returns a directory that has an account if the account exists. Unless there is an error, the caller must call
-// RUnlock.
+// lock loads an account, if it exists, and returns the read-locked directory. Unless there is an error, the caller must
+// call RUnlock.
 func (c *cache) lock(account string) (*directory, error) {
 	c.RLock()
 	if d := c.dir; d.covers(account) {
@@ -82,12 +83,12 @@ func (c *cache) loadAndLock(account string) (*directory, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	if _, err := c.replica.Get(ctx, kv.Control, accountRow(account)); errors.Is(err, kv.ErrNotFound) {
-		c.RLock() // an invented id leaves no trace
+		c.RLock() // do not cache nonexistent accounts
 		return c.dir, nil
 	} else if err != nil {
 		return nil, unreadable(err)
 	}
-	for c.RLock(); !c.dir.covers(account); c.RLock() { // the follower may replace the directory meanwhile
+	for c.RLock(); !c.dir.covers(account); c.RLock() { // a reload may replace the directory meanwhile
 		d := c.dir
 		c.RUnlock()
 		r, err := d.residents.Load(account)
@@ -149,7 +150,7 @@ func (c *cache) drop(d *directory, r *resident) {
 	}
 }
 
-// read calls f with a locked directory that has an account if the account exists.
+// read loads an account, if it exists, and calls f with the read-locked directory.
 func (c *cache) read(account string, f func(*directory)) error {
 	d, err := c.lock(account)
 	if err == nil {
@@ -159,7 +160,7 @@ func (c *cache) read(account string, f func(*directory)) error {
 	return err
 }
 
-// ifCovered calls f with the locked directory, unless the directory may lack the rows of an account.
+// ifCovered calls f with the read-locked directory if the account needs no loading, and reports whether it did.
 func (c *cache) ifCovered(account string, f func(*directory)) bool {
 	c.RLock()
 	defer c.RUnlock()
@@ -178,7 +179,7 @@ func (c *cache) peek(prefix, account, name string, f func(*directory)) error {
 	return c.peekRows(f, prefix+account+name)
 }
 
-// peekRows calls f with a directory that has only some rows of one snapshot.
+// peekRows calls f with a temporary directory that holds only the given rows, read from one snapshot.
 func (c *cache) peekRows(f func(*directory), rows ...string) error {
 	d := emptyDirectory(c.sealer)
 	err := c.view(func(_ context.Context, v kv.View) (err error) {

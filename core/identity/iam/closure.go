@@ -12,7 +12,7 @@ import (
 )
 
 // SetClosed closes or reopens an account. The keys and sessions of a closed account are refused when SetClosed returns,
-// and so are the requests of others for its resources. Package closure does the rest in the background.
+// and so are other accounts' requests for its resources. Package closure does the rest in the background.
 func (s *Service) SetClosed(ctx context.Context, id string, closed bool) error {
 	var record *closure.Record
 	err := s.update(ctx, id, "iam.SetClosed", func(b *kv.Batch) error {
@@ -68,7 +68,7 @@ func (s *Service) survey(_ context.Context, account string, to *closure.Inventor
 // entitiesPerCommit is the number of users and roles that one commit of removeEntities deletes.
 const entitiesPerCommit = 50
 
-// removeEntities deletes users and roles with the rows about their last use, which name no account.
+// removeEntities deletes users and roles with their last-used rows, whose keys contain no account id.
 func (s *Service) removeEntities(ctx context.Context, account string) (done bool, err error) {
 	for !done && err == nil {
 		err = s.update(ctx, account, "iam.RemoveAccount", func(b *kv.Batch) error {

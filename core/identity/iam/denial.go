@@ -18,10 +18,10 @@ type Denial struct {
 	Principal string // ARN
 	Action    string
 	Resource  string
-	// the accounts of the principal, if it has one, of the resource, and of the resource's policy
+	// The accounts that own the principal (if any), the resource and the resource policy.
 	Account, ResourceAccount, PolicyAccount string
 
-	// Foreign indicates that another account than the principal's has the resource or its policy, and does not allow
+	// Foreign indicates that an account other than the principal's owns the resource or its policy, and does not allow
 	// the request. See [Denial.ForCaller].
 	Foreign bool
 
@@ -51,7 +51,7 @@ func (d *Denial) ForCaller() *Denial {
 	return &told
 }
 
-// Why returns the end of AWS's message.
+// Why returns the final clause of AWS's access denied message, which gives the reason.
 func (d *Denial) Why() string {
 	switch {
 	case !d.Explicit:
@@ -89,7 +89,8 @@ func (e *evaluation) denied(decision policy.Decision, by policy.Type) error {
 		PolicyAccount: cmp.Or(e.PolicyAccount, e.ResourceAccount), Foreign: foreign,
 	}
 	message := d.Error()
-	// The owner of an endpoint could otherwise test the tags of any object by conditions and anonymous requests.
+	// Hide the reason. Otherwise a VPC endpoint's owner could probe any object's tags with policy conditions and
+	// anonymous requests.
 	hidden := foreign || q.Anonymous && by == policy.VPCEndpoint
 	if hidden || by == policy.ResourceBased && (q.Anonymous || q.AccountID != e.ResourceAccount) {
 		message = d.refusal()

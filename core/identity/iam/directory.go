@@ -23,7 +23,7 @@ type directory struct {
 	root     rootRecord
 	accounts map[string]accountRecord
 	byCanon  map[string]string // canonical id -> account id
-	owners   map[string]string // name of an account's owner -> account id
+	owners   map[string]string // root user name -> account id
 	keys     map[string]keyRecord
 	creds    map[string]heldCredential // keyed by access key id, for keys that can be used
 	usage    map[string]*usage         // keyed by the id of a key, a user or a role
@@ -31,7 +31,7 @@ type directory struct {
 	signIns index[string, string, *signInRecord] // by account and id
 
 	entities index[scope, string, record] // by name
-	folded   index[scope, string, record] // by name in lower case; without owners
+	folded   index[scope, string, record] // by lowercase name; excludes root users
 	byID     map[string]record
 	byARN    map[string]record
 
@@ -42,13 +42,13 @@ type directory struct {
 	stale    map[Holder]bool                   // the holders whose docs compile must update
 }
 
-// scope is a kind of entities in an account. Names are unique in it.
+// scope identifies an account's entities of one kind. Names are unique within a scope.
 type scope struct {
 	kind    Kind
 	account string
 }
 
-// attachment is a managed policy as one account has it. AWS's policies are in all accounts.
+// attachment identifies a managed policy as used by one account. AWS managed policies can be used by all accounts.
 type attachment struct{ account, arn string }
 
 type heldCredential struct {
@@ -81,7 +81,7 @@ func deleteIn[A, B comparable, V any](x *index[A, B, V], a A, b B) {
 	}
 }
 
-// mergeIn adds the maps of an index that has none of the keys of x.
+// mergeIn copies other into x. Their top-level keys must be disjoint.
 func mergeIn[A, B comparable, V any](x *index[A, B, V], other index[A, B, V]) {
 	if *x == nil {
 		*x = index[A, B, V]{}
@@ -277,7 +277,7 @@ func (d *directory) unlink(h Holder) record {
 	e := r.common()
 	deleteIn(&d.entities, in, h.Name)
 	deleteIn(&d.bounded, attachment{e.Account, e.Boundary}, h)
-	if d.byARN[e.arn] == r { // the ARN of a root does not have its name
+	if d.byARN[e.arn] == r { // a root user's ARN does not change with its name
 		delete(d.byARN, e.arn)
 	}
 	if d.byID[e.ID] == r {

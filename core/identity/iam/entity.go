@@ -33,7 +33,7 @@ const (
 
 // kinds describes the kinds of entities.
 var kinds = [...]struct {
-	resource, title string // in ARNs; in the names of actions and quotas
+	resource, title string // the kind's name in ARNs, and in action and quota names
 	row, idPrefix   string
 	maxName, quota  int    // the quota is per account
 	absent, exists  string // AWS's messages
@@ -99,7 +99,7 @@ func overQuota(name string, quota int) error {
 	return errs.New(errs.Limit, LimitExceeded, "Cannot exceed quota for %s: %d", name, quota)
 }
 
-// inUse returns the error for an entity that cannot be deleted before others are.
+// inUse returns the error for an entity that cannot be deleted while others depend on it.
 func inUse(what string) error {
 	return errs.New(errs.Conflict, DeleteConflict, "Cannot delete entity, %s.", what)
 }

@@ -19,7 +19,7 @@ import (
 const MaxExport = 24 << 20
 
 // identities holds the records of an account that are replicated from its home region, by row key. Their fields named
-// Sealed have the secrets in plaintext, and the fields that each region keeps for itself are zero.
+// Sealed have the secrets in plaintext, and the fields that are region-local are zero.
 type identities map[string]controlstore.Record
 
 // Version returns a number that changes with every change of any account.
@@ -62,7 +62,7 @@ func canonical(r controlstore.Record) string {
 	return string(text)
 }
 
-// regional reports whether an entity belongs to one region.
+// regional reports whether an entity is region-local, and so is not replicated.
 func regional(r record) bool {
 	role, ok := r.(*roleRecord)
 	return ok && role.Service != "" || r.common().kind == KindCertificate
@@ -79,7 +79,7 @@ func secretOf(r controlstore.Record) *[]byte {
 	return nil
 }
 
-// keepRegional copies the fields that each region keeps for itself. If from has another type, they become zero.
+// keepRegional copies the region-local fields. If from has another type, they become zero.
 func keepRegional(to controlstore.Record, from any) {
 	switch to := to.(type) {
 	case *accountRecord:

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// open reads the rows that a start needs, and watches the metadata store until close is called.
+// open loads the initial rows, and watches the metadata store until close is called.
 func (c *cache) open(ctx context.Context) (err error) {
 	c.rows, err = controlstore.Follow(ctx, c.store, c.log, controlstore.Memory{
 		Prefix: rowPrefix, What: "accounts", Load: c.load, Apply: c.apply,
@@ -54,7 +54,7 @@ func (c *cache) load(it kv.Iterator, _ kv.Index) (err error) {
 	return nil
 }
 
-// readRoot returns a directory with the root's account and the rows of no account.
+// readRoot returns a directory with only the root's account and the global rows.
 func (c *cache) readRoot() (*directory, error) {
 	d := c.newDirectory()
 	d.partial = true
@@ -104,7 +104,8 @@ func (s *Service) update(
 	}
 	defer done()
 	c := s.cache
-	if err := c.read(account, func(*directory) {}); err != nil { // so that other accounts do not wait for the load
+	// Preload before taking the writer lock, so that other accounts do not wait.
+	if err := c.read(account, func(*directory) {}); err != nil {
 		return err
 	}
 	select {
@@ -115,7 +116,7 @@ func (s *Service) update(
 	}
 	return controlstore.Update(ctx, s.store, op, func(b *kv.Batch) error {
 		c.RLock()
-		version := c.dir.version // first, so that the condition covers the reads without the lock
+		version := c.dir.version // read first, so that the commit condition also covers the unlocked checks
 		c.RUnlock()
 		for _, check := range checks {
 			if err := check(); err != nil {

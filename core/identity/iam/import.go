@@ -11,10 +11,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ImportAccount creates an account from the result of [Service.ExportAccount] in another region, or makes its
-// identities equal to that result, in one commit with what also adds. No export can change another account. The error
+// ImportAccount creates an account from the result of [Service.ExportAccount] in another region, or updates its
+// identities to match. The callback also may add to the same commit. No export can change another account. The error
 // has the kind Invalid for a malformed export, and Conflict if another account has one of its ids. An alias, an e-mail
-// address or a name of the root that another account has is omitted.
+// address or a root user name that another account has is omitted.
 func (s *Service) ImportAccount(ctx context.Context, account string, export []byte, also func(*kv.Batch) error) error {
 	theirs, err := s.parseExport(account, export)
 	if err != nil {
@@ -100,7 +100,8 @@ func (s *Service) checkSameAccount(ctx context.Context, a *accountRecord) error 
 	return nil
 }
 
-// avoidTakenNames changes the names that are unique in a region, and that no client needs to sign a request.
+// avoidTakenNames clears an imported alias or e-mail address, and renames the root user, if another account in this
+// region uses it. Clients need none of these to sign requests.
 func (s *Service) avoidTakenNames(ctx context.Context, account string, all identities) error {
 	a := all[rowAccount+account].(*accountRecord)
 	if holder, err := s.cache.findAccount(a.Alias); err != nil {
@@ -123,8 +124,8 @@ func (s *Service) avoidTakenNames(ctx context.Context, account string, all ident
 	return nil
 }
 
-// renameRoot renames an imported root user to its local name, or to an unused name. A root with the name of an
-// account's id would join the organization.
+// renameRoot renames an imported root user to its local name, or to an unused name. It avoids names that look like
+// account ids, because such a name marks a member of the organization.
 func (s *Service) renameRoot(ctx context.Context, all identities, root *userRecord) error {
 	names := []string{root.Name, "root-" + root.ID}
 	if own, err := s.Owner(ctx, Account{ID: root.Account}); err == nil {

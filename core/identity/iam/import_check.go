@@ -27,8 +27,8 @@ var (
 	entityID = regexp.MustCompile(`^[A-Z0-9]{16,32}$`)
 )
 
-// parseExport returns a directory with only the rows of an export. The export is not trusted: each row must be of the
-// account, and must meet all that the code of this package relies on.
+// parseExport returns a directory with only the rows of an export. The export is not trusted: each row must belong to
+// the account and satisfy this package's invariants.
 func (s *Service) parseExport(account string, export []byte) (*directory, error) {
 	d := emptyDirectory(s.sealer)
 	refuse := func(row string, why error) error {
@@ -73,7 +73,7 @@ func (d *directory) encodeSealed(row string, r controlstore.Record) []byte {
 	return schema.Encode(r)
 }
 
-// decodeImported checks a row by itself, and against the rows before it.
+// decodeImported decodes and validates an imported row, including its consistency with the rows before it.
 func (d *directory) decodeImported(account, row string, value []byte) (controlstore.Record, error) {
 	require := func(condition bool) error {
 		if !condition {
@@ -118,7 +118,7 @@ func (d *directory) decodeImported(account, row string, value []byte) (controlst
 	}
 }
 
-// referencesHold reports whether all that an entity refers to is in the directory of its account, or is AWS's.
+// referencesHold reports whether everything that an entity refers to exists in its account or is an AWS managed policy.
 func (d *directory) referencesHold(r record) bool {
 	e := r.common()
 	named := func(kind Kind, name string) record { return d.entities[scope{kind, e.Account}][name] }

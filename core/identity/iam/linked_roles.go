@@ -16,7 +16,7 @@ const (
 	PolicyNotAttachable errs.Reason = "PolicyNotAttachable"
 )
 
-// linkedPath begins the paths of service-linked roles, and is the path of their policies.
+// linkedPath is the path prefix of service-linked roles, and is the path of their policies.
 const linkedPath = "/aws-service-role/"
 
 // linkedRoles describes the role of each service: the end of its name, its policy, and whether an account may have
@@ -47,8 +47,8 @@ func LinkedRoleName(service, suffix string) (path, name string) {
 	return linkedPath + service + "/", name
 }
 
-// LinkedRoles manages service-linked roles. Only its service can assume such a role. The account can change nothing of
-// it but its description and tags.
+// LinkedRoles manages service-linked roles. Only its service can assume such a role. The account can change only its
+// description and tags.
 type LinkedRoles struct{ iam *Service }
 
 // Create creates the role of a service, with its policy.
@@ -83,7 +83,8 @@ func (l *LinkedRoles) Create(ctx context.Context, account, service, suffix, desc
 	return Role{r.entity(), description, trust, r.MaxSession, nil}, err
 }
 
-// Assume returns a session of a service's role in an account. It creates a missing role that has no suffix.
+// Assume returns a session of a service's role in an account. If suffix is empty, it creates the role when it is
+// missing.
 func (l *LinkedRoles) Assume(ctx context.Context, account, service, suffix string) (Principal, error) {
 	path, name := LinkedRoleName(service, suffix)
 	r, err := l.iam.Role(ctx, account, name)
@@ -105,7 +106,7 @@ func (l *LinkedRoles) Assume(ctx context.Context, account, service, suffix strin
 }
 
 // Delete deletes a role with its policy, and returns the ID of the finished task. The task is not stored: its ID is the
-// role's path and name, and a seal that only this function makes.
+// role's path and name, followed by an authentication tag that clients cannot forge.
 func (l *LinkedRoles) Delete(ctx context.Context, h Holder) (task string, err error) {
 	err = changeAny(ctx, l.iam, h, func(d *directory, b *kv.Batch, r *roleRecord) error {
 		if r.Service == "" {
@@ -120,13 +121,13 @@ func (l *LinkedRoles) Delete(ctx context.Context, h Holder) (task string, err er
 
 const taskContext = "iam.deletion "
 
-// RoleOfTask returns the ARN of the role that the ID of a deletion task names. The error indicates that Delete has not
-// returned that ID to the account.
+// RoleOfTask returns the ARN of the role that the ID of a deletion task names. It fails unless Delete issued that ID to
+// the account.
 func (l *LinkedRoles) RoleOfTask(account, task string) (arn string, err error) {
 	end := max(strings.LastIndexByte(task, '/'), 0)
 	role, isTask := strings.CutPrefix(task[:end], "task/")
 	arn = KindRole.ARN(account, "/", role)
-	seal, _ := hex.DecodeString(strings.TrimPrefix(task[end:], "/")) // other text does not open
+	seal, _ := hex.DecodeString(strings.TrimPrefix(task[end:], "/")) // invalid hex fails authentication below
 	if _, err := l.iam.sealer.open(taskContext+arn, seal); err != nil || !isTask {
 		return arn, notFound("Cannot find deletion task with id %s.", errs.Clip(task))
 	}

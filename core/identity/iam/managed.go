@@ -22,7 +22,7 @@ const (
 // ManagedPolicy is a policy that can be attached to users, groups and roles. One version of it is in effect.
 type ManagedPolicy struct {
 	Entity
-	AWS         bool // one of AWS's, which every account has
+	AWS         bool // an AWS managed policy, available to every account
 	Description string
 	Default     string // the version that is in effect
 	Versions    int

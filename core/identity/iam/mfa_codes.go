@@ -99,7 +99,8 @@ func (m *MFADevices) use(_ context.Context, account, userID string, code Code) e
 	return err
 }
 
-// accept returns the new row of the device that shows a code which has not been used, or nil.
+// accept finds the device for which code is valid and unused, and returns a copy of its record with the code marked as
+// used. It returns nil if there is none.
 func (m *MFADevices) accept(devices []*deviceRecord, code Secret, now time.Time) (*deviceRecord, error) {
 	present := now.Unix() / stepSeconds
 	for _, r := range devices {
@@ -107,7 +108,7 @@ func (m *MFADevices) accept(devices []*deviceRecord, code Secret, now time.Time)
 		if err != nil {
 			return nil, err
 		}
-		// The server's own time stays valid, because a clock that was off may have been set since.
+		// Also try without the recorded drift, because the device's clock may have been corrected since.
 		for _, around := range []int64{present, present + r.Drift} {
 			for step := max(around-1, r.Used+1); step <= around+1; step++ {
 				if shows(code, step) {
@@ -130,7 +131,7 @@ func (m *MFADevices) synchronize(r *deviceRecord, first, second Secret) error {
 	}
 	present := time.Now().Unix() / stepSeconds
 	for step := max(present-maxDrift, r.Used+2); step <= present+maxDrift; step++ {
-		// Both are computed, so that the time does not show that one code is right.
+		// Always check both codes, so that timing does not reveal that one is correct.
 		if a, b := shows(first, step-1), shows(second, step); a && b {
 			if r.Used, r.Drift = step, step-present; max(r.Drift, -r.Drift) <= 1 {
 				r.Drift = 0

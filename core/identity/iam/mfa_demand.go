@@ -6,9 +6,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// Demand says in which accounts the operator demands MFA. There, a sign-in without a code can only enrol the user's
-// first device, and needs no policy for that. Access keys, the sessions that STS gives for them, and sign-ins by an
-// identity provider are not affected.
+// Demand selects the accounts in which the operator requires MFA. There, a sign-in without a code can only enrol the
+// user's first device, and needs no policy for that. Access keys, the sessions that STS gives for them, and sign-ins by
+// an identity provider are not affected.
 type Demand string
 
 // The demands. Any other value means none.
@@ -17,7 +17,7 @@ const (
 	DemandOfAll      Demand = "all"
 )
 
-// demandForMFA represents the type of policy in a denial.
+// demandForMFA is the policy type shown in denials caused by a [Demand].
 const demandForMFA policy.Type = "setting of the server that demands a sign-in with MFA"
 
 // confinement is the restriction on a principal that does not meet the MFA [Demand].
@@ -63,5 +63,5 @@ func (e *evaluation) admitEnrolment() bool {
 	return false
 }
 
-// ofProvider reports whether an identity provider has vouched for the session. AWS does not say whether it had MFA.
+// ofProvider reports whether the session comes from an identity provider. AWS reports no MFA status for such sessions.
 func (ses *session) ofProvider() bool { return ses.Keys["aws:federatedprovider"] != nil }

@@ -45,7 +45,7 @@ type NewMFADevice struct {
 	QRCode Secret // a PNG image
 }
 
-// Create creates a device that is enabled for nobody.
+// Create creates a device that is not yet assigned to a user.
 func (m *MFADevices) Create(ctx context.Context, account, name string, o Options) (NewMFADevice, error) {
 	if !validSerial.MatchString(KindMFADevice.ARN(account, o.Path, name)) {
 		return NewMFADevice{}, invalid("The path and the name of an MFA device must give a serial number of at most " +
@@ -125,7 +125,7 @@ func NotDeviceOf(user, serial string) error {
 	return notFound("MFA device %s is not associated with user %s.", serial, user)
 }
 
-// Enable enables a device for a user, who proves to have the device by two consecutive codes.
+// Enable enables a device for a user, who proves possession with two consecutive codes.
 func (m *MFADevices) Enable(ctx context.Context, user Holder, serial string, first, second Secret) error {
 	return m.changeDevice(ctx, user, serial, func(u *userRecord, r *deviceRecord) error {
 		switch {

@@ -9,7 +9,7 @@ import (
 )
 
 // Owners collects the other accounts whose resources a request has used or tried to use, so that these accounts get an
-// audit record too. Every decision adds to the Owners of its principal. It is safe for concurrent use.
+// audit record too. Every authorization decision adds to the Owners of its principal. It is safe for concurrent use.
 type Owners struct {
 	// Service is the prefix of the request's own actions, such as "s3". Calls that the service makes to other services
 	// for the caller are collected separately, as Uses: the owner of a key must not learn the parameters of a launch.
@@ -20,7 +20,8 @@ type Owners struct {
 	uses     []ServiceUse
 }
 
-// ServiceUse is a decision about another account's key or object, which a service needs for a request.
+// ServiceUse records an authorization decision on another account's KMS key or S3 object, which a service accessed
+// while handling a request.
 type ServiceUse struct {
 	Account, Action, Resource string
 	Denied                    bool
@@ -42,7 +43,7 @@ func (r *Request) noteUse(refusal error) {
 	if o == nil || r.ResourceAccount == r.Principal.AccountID {
 		return
 	}
-	// S3 checks additional permissions only to choose what a response shows.
+	// Ignore other S3 actions, which S3 checks only to decide what a response shows.
 	service, _, _ := strings.Cut(r.Action, ":")
 	if service == o.Service || service != "kms" && r.Action != "s3:GetObject" && r.Action != "s3:PutObject" {
 		return

@@ -29,7 +29,7 @@ const (
 // InlineQuota returns AWS's limit for the inline policies of a user, a group or a role. It is below MaxPolicyBytes.
 func (k Kind) InlineQuota() int { return [...]int{KindUser: 2048, KindGroup: 5120, KindRole: 10240}[k] }
 
-// InlineName returns how explanations name an inline policy.
+// InlineName returns the name of an inline policy in denial explanations.
 func InlineName(h Holder, name string) string { return h.Kind.String() + "_" + h.Name + "_" + name }
 
 // MalformedPolicyDocument is the error reason for an invalid policy document.
@@ -199,7 +199,7 @@ func (s *Service) Documents(_ context.Context, account string) (all []*policy.Do
 			}
 		}
 	}
-	all = slices.DeleteFunc(all, func(doc *policy.Document) bool { return doc == nil }) // such as attachments
+	all = slices.DeleteFunc(all, func(doc *policy.Document) bool { return doc == nil }) // attachments have no document
 	slices.SortFunc(all, func(a, b *policy.Document) int { return strings.Compare(a.Name, b.Name) })
 	return all, nil
 }

@@ -16,29 +16,29 @@ const AnonymousCanonicalID = "65a011a29cdf8ec533ec3d1ccaae921c"
 type Principal struct {
 	AccountID   string // 12 digits; the account that the principal belongs to
 	CanonicalID string // 64 hex digits: the id of the account in S3's owners and grants
-	DisplayName string // display name of the account, for S3's owners
+	DisplayName string // the account's display name in S3 Owner elements
 	UserName    string // for the root, the name of the account's owner; empty for a role or a federated user
-	RoleName    string // role name of the session's role; empty for users
+	RoleName    string // the session's role; empty for users
 	UserID      string // AIDA…, the account id for a root, or AROA…:SESSION
 	ARN         string
 	AccessKeyID string    // the access key that signed the request
 	Root        bool      // the root of its account, which no identity policy limits
 	Anonymous   bool      // the request is not signed
 	Service     string    // a service that acts without an account; only statements that name it allow it anything
-	SentCode    bool      // the request itself has a right code of one of the user's MFA devices, as for MFA delete
+	SentCode    bool      // the request itself carried a valid MFA code, as for MFA delete
 	Tags        []Tag     // tags of the user or role, and of the session
 	Issued      time.Time // start of the session
-	Facts       Facts     // facts of the principal's request; nil for internal operations
+	Facts       Facts     // the request's condition keys; nil for internal operations
 	Owners      *Owners   // collects the other accounts that the request reaches; may be nil
 
-	Budget *Budget // budget of the request; if nil, each decision has a budget of its own
+	Budget *Budget // the request's CPU budget; if nil, each decision gets its own
 	// EndpointPolicy is nil unless the request came through a VPC endpoint.
 	EndpointPolicy *EndpointPolicy
 
 	entity   *entityRecord // the user or role, as it was when the request began
 	session  *session      // nil for an access key of a user
-	usage    [2]*usage     // usage of the entity and of the access key; may be nil
-	mfa      int64         // when the principal gave a code, in unix seconds; 0 if policies see no MFA
+	usage    [2]*usage     // last-used times of the entity and the access key; may be nil
+	mfa      int64         // time of MFA authentication in Unix seconds; 0 if policies see no MFA
 	confined confinement
 }
 
@@ -122,11 +122,12 @@ type Request struct {
 	// PolicyRequired indicates that Policy or Granted must allow the request in the resource's own account too, even to
 	// its root.
 	PolicyRequired bool
-	// ServicesAreAnybody indicates that the statements of Policy for everybody apply to services too, as in SQS and
-	// SNS.
+	// ServicesAreAnybody indicates that statements in Policy with the principal "*" apply to services too, as in SQS
+	// and SNS.
 	ServicesAreAnybody bool
 	// ViaService indicates that a service makes the request for the principal.
 	ViaService bool
-	// Weakens indicates that the request removes a lock, although its action need not. See [Sharing].
+	// Weakens indicates that the request removes a retention lock, which cannot be told from its action alone. See
+	// [Sharing].
 	Weakens bool
 }

@@ -30,7 +30,8 @@ func ProviderName(url string) string {
 }
 
 // CreateProvider registers a provider without connecting to it. Set p.Local if the caller is the root of its account.
-// The server connects to a private address only for a provider of its own root, or if the operator allows the address.
+// The server connects to a private address only for a provider created by the server's root user, or if the operator
+// allows the address.
 func (s *Service) CreateProvider(ctx context.Context, account string, p oidc.Provider, tags []Tag) (Provider, error) {
 	r := &providerRecord{URL: p.URL, ClientIDs: p.ClientIDs, Thumbprints: p.Thumbprints}
 	r.ByUser = !p.Local
@@ -100,7 +101,7 @@ func (si *SessionIssuer) AssumeRoleWithWebIdentity(
 	var p Provider
 	var unread error
 	id, err := si.verifier.Verify(ctx, token.Reveal(), func(issuer string) (_ oidc.Provider, ok bool) {
-		if len(issuer) > 1024 { // no provider has such a URL, and the key of a row is limited
+		if len(issuer) > 1024 { // too long for a provider URL or a row key
 			return p.Provider, false
 		}
 		for _, url := range []string{issuer, strings.TrimSuffix(issuer, "/")} {
@@ -128,7 +129,7 @@ func (si *SessionIssuer) AssumeRoleWithWebIdentity(
 }
 
 // trustIdentity returns the role that a asks for if the role trusts an identity, and the condition keys of the session.
-// It gives a the tags and the source identity of the token.
+// It copies the token's tags and source identity into a.
 func (si *SessionIssuer) trustIdentity(
 	a *AssumeRole, p *Provider, id *oidc.Identity,
 ) (*roleRecord, map[string][]string, error) {

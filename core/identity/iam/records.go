@@ -20,13 +20,13 @@ type accountRecord struct {
 	DisplayName string `msg:"d,omitempty"`
 	Email       string `msg:"e,omitempty"`
 	Created     int64  `msg:"t"`           // unix seconds
-	Closed      int64  `msg:"x,omitempty"` // since when its keys and sessions are refused
+	Closed      int64  `msg:"x,omitempty"` // when the account was closed; 0 if it is open
 	Revoked     int64  `msg:"R,omitempty"` // unix milliseconds; no session of that time or earlier is valid
 
 	Alias        string          `msg:"a,omitempty"`
 	Passwords    *PasswordPolicy `msg:"p,omitempty"`
 	Reported     int64           `msg:"r,omitempty"` // when a credential report was last asked for
-	TokenVersion int             `msg:"v,omitempty"` // token version of session tokens; 0 means 1
+	TokenVersion int             `msg:"v,omitempty"` // preferred STS session token version; 0 means 1
 }
 
 // entityRecord holds the fields common to the rows of all kinds of entities.
@@ -57,7 +57,7 @@ type userRecord struct {
 	PasswordUsed int64        `msg:"w,omitempty"` // when the user last signed in with a password
 
 	Devices      []string `msg:"d,omitempty"` // names of the MFA devices that are enabled
-	WrongCodes   int      `msg:"f,omitempty"` // since the last right code
+	WrongCodes   int      `msg:"f,omitempty"` // failed MFA attempts since the last success
 	BlockedUntil int64    `msg:"b,omitempty"` // unix seconds; no code is checked before that time
 	Resets       int      `msg:"r,omitempty"` // how often the operator has removed the devices
 }
@@ -72,7 +72,7 @@ type deviceRecord struct {
 	Drift        int64  `msg:"d,omitempty"` // time steps by which the device's clock was ahead when it was synchronized
 }
 
-// signInRecord is the row of a sign-in or of a grant.
+// signInRecord is the row of a sign-in or of a single-use grant (a sign-in link or an authorization code).
 type signInRecord struct {
 	Holder  string `msg:"h"`           // the entity whose limit this row counts against
 	Key     string `msg:"k,omitempty"` // the access key that the sign-in or the link began with
@@ -123,7 +123,7 @@ type providerRecord struct {
 	URL          string   `msg:"u"`
 	ClientIDs    []string `msg:"c"`
 	Thumbprints  []string `msg:"f"`
-	ByUser       bool     `msg:"b,omitempty"` // a root did not create it
+	ByUser       bool     `msg:"b,omitempty"` // created by a principal other than the root user
 }
 
 // certificateRecord is the row of a server certificate.
@@ -168,7 +168,7 @@ type roleRecord struct {
 // Name is its ARN and Document is empty.
 type policyRecord struct {
 	Account  string `msg:"a"`
-	Kind     uint8  `msg:"k"` // Kind
+	Kind     uint8  `msg:"k"` // the holder's Kind
 	Holder   string `msg:"h"` // name of the user, group or role
 	Name     string `msg:"n"`
 	Document []byte `msg:"d"` // JSON, as the client sent it

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// maxUnsaved is the number of keys, users and roles of dropped accounts whose times of last use can wait to be stored.
+// maxUnsaved limits how many keys, users and roles of evicted accounts can have last-used times waiting to be stored.
 const maxUnsaved = 16384
 
 // residency describes which accounts a directory has.
@@ -23,7 +23,7 @@ type residency struct {
 	unsaved   map[string]*usage  // unsaved usage of evicted accounts, by ID
 }
 
-// resident is an account that a directory has.
+// resident is an account that is loaded in a directory.
 type resident = accountcache.Account
 
 // rowSizes holds the results of rowSize for the rows of an account, by key.
@@ -52,7 +52,8 @@ func (d *directory) admit(account string) *resident {
 	return r
 }
 
-// accountOfRow returns the account that a row belongs to, or "". Without a value, the row is the one in the directory.
+// accountOfRow returns the account that a row belongs to, or "". If value is nil, it uses the directory's copy of the
+// row.
 func (d *directory) accountOfRow(row, value []byte) string {
 	switch prefix, rest, h := splitRow(row); {
 	case prefix == rowKey && value == nil:
@@ -70,7 +71,7 @@ func (d *directory) accountOfRow(row, value []byte) string {
 	}
 }
 
-// add is like put, but counts the row for its account, and skips the rows of accounts that the directory lacks.
+// add is like put, but charges the row's size to its account, and skips the rows of accounts that the directory lacks.
 func (d *directory) add(row, value []byte, rev kv.Index) error {
 	if d.residents.Limit == 0 {
 		return d.put(row, value, rev)
@@ -153,7 +154,7 @@ func (d *directory) merge(part *directory) {
 	d.compile()
 }
 
-// restoreUsage moves times of last use that are not stored yet back to their account.
+// restoreUsage moves the unsaved last-used times of id from d into part, the directory of its reloaded account.
 func (d *directory) restoreUsage(part *directory, id string) {
 	if old := d.unsaved[id]; old != nil {
 		u := part.usageOf(id)
@@ -165,7 +166,7 @@ func (d *directory) restoreUsage(part *directory, id string) {
 	}
 }
 
-// drop removes the rows of an account, and keeps its times of last use until they are stored.
+// drop evicts an account's rows, but keeps its last-used times until they are stored.
 func (d *directory) drop(r *resident) {
 	for row := range sizesOf(r) {
 		_, id, h := splitRow([]byte(row))

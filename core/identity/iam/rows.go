@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// RowPrefix begins all rows of this package.
+// RowPrefix is the key prefix of all rows of this package.
 const RowPrefix = "iam."
 
 // CertificateRowPrefix is the prefix of the keys of server certificates.
@@ -46,9 +46,9 @@ func signInRow(account, id string) []byte { return []byte(rowSignIn + account + 
 // accountLen is the length of an account id.
 const accountLen = 12
 
-// policyRow returns a policy's row key. It puts a NUL after the holder's name, since names contain none. The name
-// belongs to an inline policy or the ARN of an attached one; only the latter has colons. A release that does not
-// support attached policies cannot parse the row and does not start, instead of ignoring what the policy denies.
+// policyRow returns a policy's row key. It puts a NUL after the holder's name, since names contain none. name is an
+// inline policy's name or an attached policy's ARN; only the latter has colons. A release that does not support
+// attached policies cannot parse the row and does not start, instead of ignoring what the policy denies.
 func policyRow(h Holder, name string) []byte {
 	return []byte(rowPolicy + h.Account + string(rune('0'+h.Kind)) + h.Name + "\x00" + name)
 }
@@ -58,7 +58,8 @@ const schema controlstore.Schema = 2
 
 // families declares which account's metadata budget each of this package's rows is charged to.
 func families() []controlstore.Family {
-	// A user or a key has at most one row of each of the unowned kinds. MaxAddedPolicies limits the operator's.
+	// Unowned rows need no budget: a user or a key has at most one of each kind, and MaxAddedPolicies limits the
+	// policies that the operator adds.
 	inValue := func(_, value []byte) string { return string(value) }
 	return append(controlstore.Unowned(rowAWSPolicy, rowRoot, rowUsage, rowVersion),
 		controlstore.Family{Prefix: rowCanonical, Unowned: true, Owner: inValue},

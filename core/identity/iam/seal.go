@@ -29,7 +29,7 @@ var (
 // A sealed secret is format (1 byte, 1) | key check (4 bytes of a hash of the key) | nonce | ciphertext | tag. It can
 // be opened only with the context that it was sealed with, which names its row. So it cannot be copied to another row.
 //
-// A package that stores sealed secrets must describe its rows by [SealedRows], so that a rotation seals them again.
+// A package that stores sealed secrets must describe its rows by [SealedRows], so that a rotation re-encrypts them.
 type Sealer struct {
 	// Reload, if set, is called when a stored secret was sealed with an unknown key, which another node may have
 	// introduced just now. It may call SetKeys. It must be set before the Sealer is used.
@@ -41,8 +41,8 @@ type Sealer struct {
 
 // MasterKey is a version of the master key.
 type MasterKey struct {
-	Key []byte // key of KeySize bytes
-	// SessionsUntil is when the session tokens end that this version has sealed, unless it is the newest version.
+	Key []byte // KeySize bytes
+	// SessionsUntil is when session tokens encrypted with this version expire. It is ignored for the newest version.
 	SessionsUntil time.Time
 }
 
@@ -70,8 +70,8 @@ func NewSealer(key []byte) (*Sealer, error) {
 	return s, s.SetKeys([]MasterKey{{Key: key}})
 }
 
-// NewKeylessSealer returns the Sealer of a node without the master key. Its Open calls open. What it seals is of no use
-// to other nodes, and must not be stored.
+// NewKeylessSealer returns the Sealer of a node without the master key. Its Open calls open. Its Seal uses a random
+// temporary key, so the output must not be stored or sent to other nodes.
 func NewKeylessSealer(open func(context string, sealed []byte) (Secret, error)) *Sealer {
 	key := make([]byte, KeySize)
 	rand.Read(key)         // never fails
@@ -146,13 +146,14 @@ func (s *Sealer) open(context string, sealed []byte) (Secret, error) {
 	return NewSecret(string(plain)), nil
 }
 
-// retired reports whether the sessions have ended that a version of the master key has sealed.
+// retired reports whether session tokens encrypted with a master key version are no longer accepted.
 func (s *Sealer) retired(version keyCheck, now time.Time) bool {
 	keys := s.keys.Load()
 	return version != keys.newest && !now.Before(keys.byCheck[version].sessionsUntil)
 }
 
-// Reseal seals *sealed again with the newest key, and reports whether an older key had sealed it. An empty value stays.
+// Reseal re-encrypts *sealed with the newest key, and reports whether it had used an older one. An empty value is left
+// unchanged.
 func (s *Sealer) Reseal(context string, sealed *[]byte) (bool, error) {
 	if b := *sealed; len(b) == 0 || len(b) >= sealHead && keyCheck(b[1:]) == s.keys.Load().newest {
 		return false, nil

@@ -13,17 +13,17 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// This file has the lookups that do not begin with an account, or that must not load one. While the directory has all
+// This file has the lookups for which the account is not known, or that must not load one. While the directory has all
 // accounts they read only memory. Otherwise they read single rows, or an index.
 
-// term returns a term of the index.
+// term returns the index lookup key for a field and a value.
 func term(field, value string) string { return field + "/=" + url.PathEscape(value) }
 
 func emailTerm(address string) string {
 	return term("email", strings.ToLower(strings.ToUpper(address)))
 }
 
-// nameTerm returns the term for the name of an entity. Only the name of an owner must match in case.
+// nameTerm returns the term for the name of an entity. Only root user names are case-sensitive.
 func nameTerm(h Holder, owner bool) string {
 	if owner {
 		return term("owning-"+h.Kind.String(), h.Name)
@@ -81,8 +81,8 @@ func ownTerms(h Holder, r record) []string {
 
 func loginTerm(h Holder) string { return term("login", h.Account+strings.ToLower(h.Name)) }
 
-// peekListed is like read for an f that needs only the row of h's account, the entity h, and the first entity of that
-// kind which the index lists under one of the ownTerms. It loads no account.
+// peekListed is like read, but loads no account. f may rely only on the account's own row, the entity h, and the first
+// entity of that kind that the index lists for under, which is a term from ownTerms.
 func (c *cache) peekListed(h Holder, under string, f func(*directory)) error {
 	if c.ifCovered(h.Account, f) {
 		return nil
@@ -132,7 +132,8 @@ func (c *cache) ifComplete(f func(*directory)) bool {
 	return !c.dir.partial
 }
 
-// search returns the ids of the accounts that match, which are those that the index lists under the terms.
+// search returns the ids of the matching accounts. It uses match if all accounts are in memory, and otherwise looks up
+// terms in the index. Both must select the same accounts.
 func (c *cache) search(match func(*directory, accountRecord) bool, terms ...string) (ids []string, err error) {
 	if !c.ifComplete(func(d *directory) {
 		for id, a := range d.accounts {
@@ -146,7 +147,7 @@ func (c *cache) search(match func(*directory, accountRecord) bool, terms ...stri
 	return ids, nil
 }
 
-// withEmail returns the ids of the accounts with an e-mail address in any case.
+// withEmail returns the ids of the accounts with an e-mail address (case-insensitive).
 func (c *cache) withEmail(address string) ([]string, error) {
 	return c.search(func(_ *directory, a accountRecord) bool { return strings.EqualFold(a.Email, address) },
 		emailTerm(address))
@@ -165,7 +166,7 @@ func (c *cache) findAccount(idOrAlias string) (string, error) {
 	return append(ids, idOrAlias)[0], err
 }
 
-// checkAlias returns an error if an account has an alias.
+// checkAlias returns an error if the alias is already in use.
 func (c *cache) checkAlias(alias string) error {
 	if id, err := c.findAccount(alias); err != nil || id == alias {
 		return err
@@ -173,7 +174,8 @@ func (c *cache) checkAlias(alias string) error {
 	return exists("The account alias", alias)
 }
 
-// locate returns h with the account of its entity, if h has no account and there is such an entity.
+// locate fills in h.Account if it is empty, from the ARN or by searching all accounts for the name. It fails if several
+// accounts match.
 func (c *cache) locate(h Holder) (Holder, error) {
 	if h.Account != "" {
 		return h, nil
@@ -229,13 +231,13 @@ func (c *cache) account(id string) (a accountRecord, err error) {
 	return a, err
 }
 
-// unlessCached returns the value of the row prefix+name. It returns nil if there is no such row, or if cached has found
-// the row in the directory.
+// unlessCached reads the row prefix+name from the replica. It returns nil if the row does not exist, if cached finds it
+// in the directory, or if the directory has all accounts.
 func (c *cache) unlessCached(prefix, name string, cached func(*directory) bool) ([]byte, error) {
 	c.RLock()
 	known := cached(c.dir) || !c.dir.partial
 	c.RUnlock()
-	if known || name == "" || len(name) > MaxAccessKey { // no other name is longer
+	if known || name == "" || len(name) > MaxAccessKey { // no valid name is longer than an access key id
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
@@ -275,7 +277,7 @@ func (c *cache) credential(k keyRecord, load bool) (held heldCredential, ok bool
 	return held, ok, err
 }
 
-// ownedBy returns the id of the account whose root has a name, or "".
+// ownedBy returns the id of the account whose root has the given name, or "".
 func (c *cache) ownedBy(name string) (id string, err error) {
 	value, err := c.unlessCached(rowOwner, name, func(d *directory) bool { id = d.owners[name]; return id != "" })
 	return id + string(value), err

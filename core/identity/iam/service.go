@@ -27,22 +27,21 @@ type Config struct {
 	Root   RootOptions
 	Random io.Reader // source of ids and secrets; nil means crypto/rand
 
-	// Closures tracks the closed accounts. If nil, others can use what a closed account has shared.
+	// Closures tracks the closed accounts. If nil, a closed account's shared resources stay accessible.
 	Closures *closure.Set
-	// Sharing describes what a paired region has to do with an account. It must not block. If nil, no account is
-	// shared.
+	// Sharing returns how an account is shared with a paired region. It must not block. If nil, no account is shared.
 	Sharing func(account string) Sharing
 
 	// Replica is the node's own copy of Store, which can be read without a quorum; nil means Store.
 	Replica kv.Store
-	// CacheBytes bounds the accounts in memory; 0 means DefaultCacheBytes. A row counts for its stored size and 256
-	// bytes, and an account for at most 1 MiB. A compute-only host keeps all that it follows.
+	// CacheBytes bounds the accounts in memory; 0 means DefaultCacheBytes. A row counts as its stored size plus 256
+	// bytes, and an account as at most 1 MiB. A compute-only host keeps all rows replicated to it.
 	CacheBytes int
 
 	DemandMFA Demand // whose sign-ins need MFA; "" means nobody's
 
 	PlainHTTP bool         // also allow identity providers on other hosts without TLS
-	Egress    egress.Guard // for identity providers, except those of the root
+	Egress    egress.Guard // restricts connections to identity providers, except the root's
 }
 
 // RootOptions holds the root's access key and account id, if the operator sets them.
@@ -95,11 +94,11 @@ type Service struct {
 	sharing  func(account string) Sharing
 	cache    *cache
 	writer   chan struct{} // held during a change
-	writers  turns         // held while a change of the account waits for writer or holds it
+	writers  turns         // per-account lock, taken before writer
 	hashing  sync.Mutex    // held while a password is hashed, which takes much memory
-	hashers  turns         // held while a change of the account waits for hashing or holds it
+	hashers  turns         // per-account lock, taken before hashing
 	sessions sessionCache
-	stop     func() // stops the writing of usage and waits for it
+	stop     func() // stops the writer of last-used times and waits for it
 
 	evaluations sync.Pool // holds zeroed *evaluation
 	costlySteps atomic.Int64

@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ServiceCall is something that a service does in the background in a principal's name, such as a group's launch. The
-// audit records it like a call of that principal. A nil ServiceCall records nothing.
+// ServiceCall is an action that a service performs in the background on a principal's behalf, such as a launch by an
+// Auto Scaling group. The audit log records it as a call by that principal. A nil ServiceCall records nothing.
 type ServiceCall struct {
 	Principal Principal
 	InvokedBy string // the service that acts: "autoscaling.amazonaws.com"

@@ -24,10 +24,10 @@ import (
 )
 
 var (
-	// ErrToken means that the session token does not belong to the access key, or that the parent of the session was
-	// deleted.
+	// ErrToken means that the session token does not belong to the access key, or that the session's parent (its user
+	// or role) was deleted.
 	ErrToken = errors.New("iam: the session token does not belong to the access key")
-	// ErrExpired means that the session has ended.
+	// ErrExpired means that the session has expired.
 	ErrExpired = errors.New("iam: the session has ended")
 )
 
@@ -36,12 +36,12 @@ const PackedPolicyTooLarge errs.Reason = "PackedPolicyTooLarge"
 
 const (
 	sessionPlace       = "session token"
-	sessionPrefix      = "ASIA" // session prefix of access keys; those of users begin with AKIA
+	sessionPrefix      = "ASIA" // prefix of temporary access key ids; users' keys begin with AKIA
 	maxToken           = 4096
 	maxSessionPolicy   = 2048 // characters
 	maxSessionPolicies = 10   // managed ones
 	maxCachedSessions  = 8192
-	packedMark         = "z" // begins the content of a token if it is compressed
+	packedMark         = "z" // prefix that marks a token's content as compressed
 )
 
 // session is the content of a session token, as JSON. The token holds the whole state of a session.
@@ -55,13 +55,13 @@ type session struct {
 	ParentProof []byte `json:",omitempty"`
 	Name        string `json:",omitempty"` // name of the role's session or the federated user
 	Issued      int64  // unix seconds
-	Millis      int64  `json:",omitempty"` // after Issued
+	Millis      int64  `json:",omitempty"` // millisecond part of Issued
 	Expires     int64
-	MFA         int64 `json:",omitempty"` // when the user gave a code, in unix seconds
+	MFA         int64 `json:",omitempty"` // time of MFA authentication, in Unix seconds
 	SessionOptions
 	Keys   map[string][]string `json:",omitempty"` // condition keys of all its requests
 	SignIn *signIn             `json:",omitempty"` // nil unless the session belongs to a sign-in
-	Via    []string            `json:",omitempty"` // the other accounts from which the chain of roles has come
+	Via    []string            `json:",omitempty"` // other accounts that the role chain has passed through
 
 	// parseSession sets these.
 	inline      []*policy.Document
@@ -121,7 +121,7 @@ func (s *Service) Credential(_ context.Context, accessKeyID, token string, now t
 		r.account.Touch()
 		return r.credential, nil
 	}
-	// The generation comes first, so that a change from now on makes the result stale.
+	// Read the generation first, so that any later change invalidates the result.
 	r := &resolvedSession{generation: s.cache.generation.Load()}
 	p, err := s.sessionPrincipal(ses)
 	if err != nil {
@@ -326,7 +326,7 @@ func (si *SessionIssuer) issue(
 	}
 	now := time.Now()
 	ses.Key, ses.Secret, ses.Parent = key, secret.Reveal(), parent.ID
-	if ses.Issued == 0 { // a refresh keeps the time, so that it does not get past a policy that revokes older sessions
+	if ses.Issued == 0 { // a refresh keeps the issue time, so it cannot evade a policy that revokes older sessions
 		ses.Issued, ses.Millis = now.Unix(), now.UnixMilli()%1000
 	}
 	ses.Expires = now.Unix() + int64(seconds)

@@ -14,11 +14,11 @@ import (
 // Sharing describes how an account is shared with a paired region. The zero value means that it is not shared.
 type Sharing struct {
 	Exposed bool   // the other region knows access keys of the account
-	Guarded bool   // nobody may weaken its locks or KMS keys
+	Guarded bool   // nobody may weaken its retention locks or KMS keys
 	Home    string // the name of the other region, if the account's identities are replicated from there
 }
 
-// guardOfSharing represents the type of policy in a denial.
+// guardOfSharing is the policy type shown in denials caused by Sharing.Guarded.
 const guardOfSharing policy.Type = `guard of an account that two regions share; see "aureole region unlock"`
 
 // weakens reports whether a request removes a lock, or can make locked data unreadable.
@@ -27,7 +27,7 @@ func (r *Request) weakens() bool {
 	case "s3:BypassGovernanceRetention", "ec2:UnlockSnapshot", "kms:DisableKey", "kms:ScheduleKeyDeletion":
 		return true
 	case "kms:PutKeyPolicy":
-		return !strings.HasSuffix(r.Resource, "*") // CreateKey asks for a key that does not exist yet
+		return !strings.HasSuffix(r.Resource, "*") // "*" comes from CreateKey, whose key does not exist yet
 	}
 	return r.Weakens
 }
@@ -40,7 +40,7 @@ func (p *Principal) origins() []string {
 	return append(slices.Clip(p.session.Via), p.AccountID)
 }
 
-// Guarded reports whether a principal may not weaken locks, because its keys may be those of a paired region.
+// Guarded reports whether a principal may not weaken locks, because its keys may be known to a paired region.
 func (s *Service) Guarded(p *Principal) bool {
 	return slices.ContainsFunc(p.origins(), func(account string) bool { return s.sharing(account).Guarded })
 }
@@ -62,7 +62,8 @@ func (s *Service) checkGuard(r *Request) error {
 	}
 }
 
-// checkEntersOperator keeps holders of the keys of a paired region out of the operator's account.
+// checkEntersOperator denies a role in the operator's account to a principal whose role chain includes an account
+// exposed to a paired region.
 func (s *Service) checkEntersOperator(who *Principal, role *roleRecord) error {
 	exposed := func(account string) bool { return s.sharing(account).Exposed }
 	if _, root := s.Root(); role.Account != root.Principal.AccountID || !slices.ContainsFunc(who.origins(), exposed) {
@@ -98,8 +99,9 @@ func (s *Service) entityAtHome(h Holder) func() error {
 }
 
 // RevokeCredentials revokes all sessions of an account, deactivates the access keys of its users, and deletes its
-// passwords, MFA devices and identity providers. It returns the only access key of the root, and creates the root if it
-// was deleted. A large account takes several commits, so the call must be repeated after an error.
+// passwords, MFA devices and identity providers. It replaces the root's access keys with a new one, which it returns,
+// and creates the root if it was deleted. A large account takes several commits, so the call must be repeated after an
+// error.
 func (s *Service) RevokeCredentials(ctx context.Context, account string) (key AccessKey, err error) {
 	for more := true; more && err == nil; {
 		err = s.update(ctx, account, "iam.RevokeCredentials", func(b *kv.Batch) (err error) {
@@ -126,7 +128,8 @@ func (s *Service) RevokeCredentials(ctx context.Context, account string) (key Ac
 }
 
 // planRevokeUsers deactivates the keys of all users but the root, and deletes as many passwords and MFA devices as fit
-// in a commit. It returns the root without these, if there is one, and whether any are left.
+// in a commit. It returns the root user, if any, with its password and devices cleared, and whether another commit is
+// needed.
 func (d *directory) planRevokeUsers(b *kv.Batch, account string) (root *userRecord, more bool) {
 	capacity, postponed := kv.MaxBatchLen/4, map[string]bool{}
 	for _, r := range d.entities[scope{KindUser, account}] {

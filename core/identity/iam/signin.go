@@ -92,7 +92,7 @@ func (d *directory) unchanged(in *signIn) bool {
 	return proof != nil && hmac.Equal(in.Proof, proof)
 }
 
-// signedIn reports whether a sign-in has not been ended early.
+// signedIn reports whether a sign-in's row still exists and its original credential is unchanged.
 func (d *directory) signedIn(in *signIn) bool {
 	return d.signIns[in.Account][in.ID] != nil && d.unchanged(in)
 }
@@ -177,7 +177,7 @@ func (d *directory) planSignIn(b *kv.Batch, account, id string, r *signInRecord)
 	b.Put(signInRow(account, id), schema.Encode(r))
 }
 
-// sessionOfKey returns the beginning of a sign-in for a principal that has signed with an access key of its own.
+// sessionOfKey prepares a sign-in session for a principal that authenticated with its own long-term access key.
 func (si *SignIns) sessionOfKey(who *Principal) (session, error) {
 	if who.Temporary() || who.entity == nil {
 		return session{}, errs.New(errs.Denied, AccessDenied, "Session credentials cannot begin a new sign-in.")
@@ -187,7 +187,8 @@ func (si *SignIns) sessionOfKey(who *Principal) (session, error) {
 	return session{Parent: who.entity.ID, SignIn: in}, err
 }
 
-// secondFactor consumes the code of a sign-in, and returns the current time. It returns 0 for a user without a device.
+// secondFactor consumes the MFA code of a sign-in, and returns the current time. It returns 0 for a user without a
+// device.
 func (si *SignIns) secondFactor(ctx context.Context, account, userID string, code Secret) (int64, error) {
 	hasDevice := false
 	if err := si.iam.cache.read(account, func(d *directory) {
@@ -250,8 +251,9 @@ func (si *SignIns) SignOut(ctx context.Context, who Principal) error {
 	})
 }
 
-// A grant is a row that the holder of a token can use once. The token is the account and a random text. Both the id of
-// the row and the key that seals its content are hashes of the token, so the metadata store alone gives nothing away.
+// grantKind is a type of grant. A grant is a row that the holder of a token can use once. The token is the account id
+// followed by random text. Both the row's id and its encryption key are hashes of the token, so the metadata store
+// alone reveals nothing.
 type grantKind string
 
 // grantsOf is the prefix of a grant's holder name. The access key, the user or the provider of the sign-in follows.
@@ -275,7 +277,7 @@ func (si *SignIns) storeGrant(
 	account := in.Account
 	token := NewSecret(account + rand.Text())
 	id, sealer := k.derive(token)
-	// Grants have a holder of their own, so that they displace no sign-in.
+	// Grants count against a separate holder, so that they do not evict the user's sign-ins.
 	r := &signInRecord{
 		Holder: grantsOf + in.Key + in.Entity, Key: in.Key, Ends: time.Now().Add(lifetime).Unix(),
 		Grant: sealJSON(sealer, id, content),
@@ -286,8 +288,8 @@ func (si *SignIns) storeGrant(
 	})
 }
 
-// openGrant decodes the content of a grant. The commit that uses the grant must call use, which returns used if another
-// commit was first. If there is no such grant, the error is used too.
+// openGrant decrypts a grant into content. The commit that consumes the grant must call use. The argument used is the
+// error to return, from openGrant if the grant does not exist, or from use if another commit consumed it first.
 func (si *SignIns) openGrant(
 	k grantKind, token Secret, content any, used error,
 ) (use func(*directory, *kv.Batch) error, err error) {

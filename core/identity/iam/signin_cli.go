@@ -59,7 +59,7 @@ func (a *Authorization) Check() error {
 type delegation struct {
 	Authorization
 	Session session // without keys; its Expires is the end of the delegation
-	DPoPKey []byte  `json:",omitempty"` // D po P key of a refresh token
+	DPoPKey []byte  `json:",omitempty"` // the DPoP key that a refresh token is bound to
 }
 
 // TokenRequest is a request for session keys, with either an authorization code or a refresh token.

@@ -20,7 +20,7 @@ type PasswordSignIn struct {
 	NewPassword Secret // if not empty, it replaces the password
 	Code        Secret // code of an MFA device, if the user has one
 	Source      netip.Addr
-	Facts       Facts // facts of the request, for the policies about changing the password
+	Facts       Facts // the request's condition keys, for authorizing a password change
 }
 
 // WithPassword signs in a user. Unless the password is right, neither the error nor the time taken shows whether the
@@ -52,7 +52,7 @@ func (si *SignIns) WithPassword(ctx context.Context, a PasswordSignIn) (c Creden
 	}
 	hash := s.hashPassword(u.ID, a.Password)
 	right := in.Proof != nil && subtle.ConstantTimeCompare(hash, u.Login.Hashes[0]) == 1
-	defer end(right) // not earlier, because a new password is hashed too
+	defer end(right) // deferred, so that the attempt also covers hashing a new password
 	if !right {
 		return c, who, authenticationFailed("The account, the user name or the password is wrong.")
 	}

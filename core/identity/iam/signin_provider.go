@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/oidc"
 )
 
-// ConsoleClientTag is the key of the tag that offers a provider for signing in. Its value is the client id.
+// ConsoleClientTag is the key of the tag that enables a provider for console sign-in. Its value is the client id.
 const ConsoleClientTag = "console-client-id"
 
 const (
@@ -41,7 +41,7 @@ type ProviderRedirect struct {
 // ProviderResponse is the identity provider's response, as relayed by the browser.
 type ProviderResponse struct {
 	Token       Secret // token of the ProviderRedirect
-	RedirectURI string // at which the browser has arrived
+	RedirectURI string // the URI that the browser was redirected to
 	State       string
 	Code        Secret
 	Source      netip.Addr
@@ -49,8 +49,8 @@ type ProviderResponse struct {
 }
 
 // StartWithProvider begins the authorization code flow with the provider of an account. The redirect URI is callback
-// and the id of the account: with a common URI, the provider of one account could obtain the codes of another account's
-// provider (RFC 9700, section 4.4).
+// followed by the account id: with a common URI, the provider of one account could obtain the codes of another
+// account's provider (RFC 9700, section 4.4).
 func (si *SignIns) StartWithProvider(ctx context.Context, account, callback string) (r ProviderRedirect, err error) {
 	if err := si.ready(); err != nil {
 		return r, err

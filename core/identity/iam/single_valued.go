@@ -8,11 +8,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// spareDecisions limits the decisions for one request, beyond one for each value of its longest key.
+// spareDecisions limits policy evaluations per request: at most this many, plus the number of values of the condition
+// key that has the most.
 const spareDecisions = 100
 
-// pick describes which value of a single-valued key the current decision sees. Only keys that statements ask for have a
-// pick, so other keys cause no further decisions.
+// pick selects the value that the current evaluation uses for a single-valued condition key that has several. Only keys
+// that statements reference get a pick, so other keys cause no extra evaluations.
 type pick struct {
 	key           string
 	index, values int
@@ -53,7 +54,8 @@ func isSet(key, action string) bool {
 		return true // a claim of an identity provider
 	}
 	family, _, _ := strings.Cut(name, "/")
-	return family == "resourcetag" || family == "existingobjecttag" || family == "buckettag" // not from the request
+	// Stored tags, which do not come from the request.
+	return family == "resourcetag" || family == "existingobjecttag" || family == "buckettag"
 }
 
 // pickFrom returns the values of a key that the current decision sees.

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// services are those whose use is recorded.
+// services lists the services for which last-used times are recorded.
 var services = [...]string{"s3", "ec2", "iam", "sts", "kms", "organizations", "cloudtrail"}
 
 // usageInterval is how often the times of last use are stored. A crash loses the times that are not stored yet, and
@@ -78,7 +78,7 @@ func (d *directory) usageOf(id string) *usage {
 	return d.usage[id]
 }
 
-// merge adds the times of a row.
+// merge merges in the times from a stored row, keeping the later time for each service.
 func (u *usage) merge(value []byte) error {
 	var r usageRecord
 	err := schema.Decode(value, &r)

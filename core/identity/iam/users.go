@@ -59,7 +59,7 @@ func (s *Service) CreateUser(ctx context.Context, name string, o CreateUserOptio
 	if err := o.validate(name); err != nil {
 		return u, key, err
 	}
-	var owned string // the account whose root has the name
+	var owned string // the account whose root user already has this name, if any
 	err = s.update(ctx, o.AccountID, "iam.CreateUser", func(b *kv.Batch) (err error) {
 		if _, joins := s.cache.dir.accounts[o.AccountID]; !joins && name == o.AccountID { // see Organization
 			return invalid("The name of an account must differ from its id.")
@@ -108,7 +108,7 @@ func (s *Service) newAccount(d *directory, id, display, email string, now int64)
 		if err != nil {
 			return accountRecord{}, err
 		}
-		if _, taken := d.accounts[drawn]; !taken { // putAccount has a condition for the other accounts
+		if _, taken := d.accounts[drawn]; !taken { // putAccount's commit condition covers uncached accounts
 			id = drawn
 		}
 	}

@@ -15,7 +15,8 @@ import (
 type VPCClient struct {
 	*net.TCPAddr // tells clients apart; it is the guest's public address if HasPublic is set
 
-	// it has a public address, directly or through a NAT gateway, so that it also reaches the other services
+	// HasPublic is set if the guest has a public address, directly or through a NAT gateway, and so can also reach
+	// services without an endpoint.
 	HasPublic                bool
 	VPC, Endpoint, Interface string // ids
 	Direct                   bool   // the guest has connected to an address of Endpoint itself

@@ -6,7 +6,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/table"
 )
 
-// deletionWork, followed by the ID of a key, names its scheduled deletion in a recovery.
+// deletionWork, followed by a key ID, identifies the key's scheduled deletion as background work that can be suspended
+// after a compromise.
 const deletionWork = "kms:key-deletion/"
 
 func keyAuthority(id string, k *keyRecord) []table.Authority {

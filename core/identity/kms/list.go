@@ -15,7 +15,7 @@ import (
 const (
 	keysOwnedBy     = "a/" // <account>
 	keysRetirableBy = "r/" // <ARN of the retiring principal of a grant>
-	keysDue         = "d"  // an id is the time of a deletion or a rotation, followed by the id of the key
+	keysDue         = "d"  // each entry is the due time of a deletion or rotation, followed by the key id
 )
 
 func indexKey(id string, value []byte) ([]controlstore.Entry, error) {

@@ -104,7 +104,7 @@ func (s *Service) sealMaterial(id string, version int, material []byte) material
 // addMaterial makes the next version of a key's material ready for use.
 func (k *key) addMaterial(plain iam.Secret) error {
 	switch t := k.keyType(); {
-	case t.isPair(): // parsing an RSA key takes too long for calls that only describe the key
+	case t.isPair(): // parse lazily: RSA parsing is too slow for calls that only describe the key
 		k.private = sync.OnceValues(func() (crypto.Signer, error) {
 			parsed, err := x509.ParsePKCS8PrivateKey([]byte(plain.Reveal()))
 			if signer, ok := parsed.(crypto.Signer); ok && err == nil {

@@ -109,7 +109,7 @@ func (k *Key) AuthorizeService(ctx context.Context, authorize func(context.Conte
 	}
 	q := k.Request(u)
 	if open {
-		q.Principal.Owners = nil // the audit log would take an implicit deny for a refusal
+		q.Principal.Owners = nil // keeps a tolerated implicit deny out of the audit log
 	}
 	err := authorize(ctx, q)
 	if d := iam.DenialOf(err); open && d != nil && !d.Explicit {

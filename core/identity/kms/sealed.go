@@ -36,7 +36,8 @@ func Declaration() table.Declaration {
 	})
 }
 
-// Tagged lists the keys of accounts. It is not part of the Declaration, because it needs the index of a Service.
+// Tagged returns the hook that lists an account's keys with their tags. It is not part of the Declaration, because it
+// needs the Service's index.
 func (s *Service) Tagged() table.Tagged {
 	each := func(ctx context.Context, _ kv.View, account string, found func(string, tags.Set)) error {
 		all, err := s.KeyIDs(ctx, account)

@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// RowPrefix begins all rows of this package.
+// RowPrefix is the key prefix of all rows of this package.
 const RowPrefix = "kms."
 
 // Rows of the control shard. Other packages keep rows there too, hence the common prefix. All account ids have the same
@@ -52,8 +52,8 @@ func sealContext(id string, version int) string { return fmt.Sprintf("%s%s#%d", 
 
 // A higher schema version marks records with fields that older releases must not ignore.
 const (
-	symmetricSchema controlstore.Schema = 2 // has key policies
-	schema          controlstore.Schema = 3 // has keys of other types
+	symmetricSchema controlstore.Schema = 2 // added key policies
+	schema          controlstore.Schema = 3 // added asymmetric and HMAC keys
 )
 
 // encode returns the value of the key's row. Older nodes can still read the rows of symmetric keys.
@@ -105,7 +105,7 @@ type key struct {
 	revision kv.Index
 	policy   *policy.Document
 
-	// The type of the key says which of these it has. On a compute-only node it has none.
+	// The key type determines which of these is set. On a compute-only node, none is.
 	materials []cipher.AEAD
 	private   func() (crypto.Signer, error)
 	macKey    iam.Secret
@@ -133,7 +133,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	if c.Sealer.Keyless() {
 		s.delegate = c.Delegate
 	}
-	// The follower runs until Close, so it must not end with the ctx of Open.
+	// Background work runs until Close, so it must not be canceled with Open's ctx.
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.cancel = cancel
 	s.done.Go(func() { controlstore.Invalidate(background, s.store, s.log, s.drop, s.changed) })
@@ -179,7 +179,7 @@ func (s *Service) key(ctx context.Context, id string) (*key, error) {
 	return k, nil
 }
 
-// maxCached is after how many new entries the cache is emptied.
+// maxCached is the number of insertions after which the cache is cleared.
 const maxCached = 16 << 10
 
 // keep caches a value, unless the cache was cleared since gen was read.
@@ -262,7 +262,7 @@ func (s *Service) decode(id string, data []byte, rev kv.Index) (*key, error) {
 	return k, nil
 }
 
-// rows calls fn for every key. It reads the keys of all accounts, so it is not for their calls.
+// rows calls fn for every key. It reads the keys of all accounts, so it must not be used for tenant requests.
 func (s *Service) rows(ctx context.Context, fn func(*key) error) error {
 	view, err := s.store.View(ctx, kv.Control)
 	if err != nil {

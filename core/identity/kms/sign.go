@@ -27,7 +27,7 @@ const (
 	DigestMessage = "DIGEST"
 )
 
-// hashOf returns the hash function with which the name of a supported algorithm ends.
+// hashOf returns the hash function named by a supported algorithm's suffix.
 func hashOf(algorithm string) crypto.Hash {
 	return map[string]crypto.Hash{
 		"1": crypto.SHA1, "224": crypto.SHA224, "256": crypto.SHA256, "384": crypto.SHA384, "512": crypto.SHA512,

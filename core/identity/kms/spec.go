@@ -87,7 +87,7 @@ func (t Type) Algorithms(usage string) []string {
 	return s.algorithms[usage]
 }
 
-// WithDefaults returns the type that a request for a new key asks for. Only symmetric keys have a default usage.
+// WithDefaults fills in the default spec and usage for a new key. Only symmetric keys have a default usage.
 func (t Type) WithDefaults() Type {
 	t.Spec = cmp.Or(t.Spec, Symmetric)
 	if t.IsSymmetric() {

@@ -1,5 +1,5 @@
-// Package masterkey keeps the versions of the master key, which seals the secrets in the metadata store, and rotates
-// that key while the cluster serves.
+// Package masterkey keeps the versions of the master key, which seals (encrypts) the secrets in the metadata store, and
+// rotates that key without downtime.
 //
 // A rotation is a single commit of one row, which lists the key versions and holds the new key wrapped with each node's
 // own key. The key is thus replicated like the secrets that it encrypts: a node that has such a secret also has the
@@ -8,13 +8,15 @@
 // # Guarantees
 //
 //   - The new key is durable before it seals anything. A kill at any moment leaves every secret readable.
-//   - A request that begins after the commit, on any node, seals with the new key and is refused with a session token
-//     of an older key, unless the rotation has asked to keep sessions.
-//   - The rows that [table.SealedRows] describe are sealed again, even if the node that began the rotation is lost.
-//   - A restricted compute-only node gets no version, and no key that is derived from one for all instances.
-//   - No version is ever dropped from node.key, so the newest file opens every backup.
+//   - A request that begins after the commit, on any node, encrypts with the new key. Session tokens from an older key
+//     are rejected, unless the rotation asked to keep sessions.
+//   - The rows that [table.SealedRows] describe are re-encrypted, even if the node that began the rotation is lost.
+//   - A restricted compute-only node gets no version of the master key, nor any derived key that is valid for all
+//     instances.
+//   - No version is ever dropped from node.key, so the newest file can decrypt every backup.
 //
-// The package needs the roster and the node's own key. It does not know what the secrets are.
+// The package needs the roster (the list of cluster nodes) and the node's own key. It does not know what the secrets
+// are.
 package masterkey
 
 import (
@@ -49,10 +51,11 @@ const (
 type record struct {
 	Versions []version         `json:"versions"`          // the oldest first
 	Wrapped  map[string][]byte `json:"wrapped,omitempty"` // the newest key for each node, by its id
-	Earlier  []byte            `json:"earlier"`           // the other keys sequentially, sealed with the newest
+	Earlier  []byte            `json:"earlier"`           // the older keys, concatenated and sealed with the newest
 	Rotated  time.Time         `json:"rotated"`
-	Resealed bool              `json:"resealed,omitempty"` // a pass has found no secret that an older key has sealed
-	// the same, for a pass that began settleTime after the rotation
+	// A full pass has re-encrypted all secrets with the newest key.
+	Resealed bool `json:"resealed,omitempty"`
+	// Settled is like Resealed, for a pass that began at least settleTime after the rotation.
 	Settled bool `json:"settled,omitempty"`
 
 	revision kv.Index
@@ -119,7 +122,7 @@ func New(c Config) (*Keyring, error) {
 	return k, nil
 }
 
-// Start reads the versions from the metadata store, and follows them until Close is called.
+// Start reads the versions from the metadata store, and watches them until Close is called.
 func (k *Keyring) Start(ctx context.Context) error {
 	if k.sealer.Keyless() {
 		return nil
@@ -140,7 +143,7 @@ func (k *Keyring) Start(ctx context.Context) error {
 	return nil
 }
 
-// follow puts the row into effect.
+// follow reads [Row] and activates its key versions.
 func (k *Keyring) follow(ctx context.Context, from kv.Store) error {
 	_, err := k.load(ctx, from)
 	return err
@@ -166,7 +169,7 @@ func (k *Keyring) Sync(ctx context.Context) ([][]byte, error) {
 	return slices.Clone(k.known), k.save()
 }
 
-// load reads the row, puts it into effect unless a newer one is, and returns it.
+// load reads and returns [Row]. It activates the row's key versions unless a newer revision is already active.
 func (k *Keyring) load(ctx context.Context, from kv.Store) (*record, error) {
 	v, err := from.Get(ctx, kv.Control, []byte(Row))
 	k.mu.Lock()
@@ -187,7 +190,7 @@ func (k *Keyring) load(ctx context.Context, from kv.Store) (*record, error) {
 	return r, nil
 }
 
-// adopt puts a row into effect. The caller holds k.mu.
+// adopt activates a row's key versions, unwrapping and saving any keys that this node lacks. The caller holds k.mu.
 func (k *Keyring) adopt(r *record) error {
 	versions, err := k.keysOf(r)
 	if wrapped := r.Wrapped[k.cfg.Node]; err != nil && wrapped != nil {
@@ -227,7 +230,7 @@ func (k *Keyring) keysOf(r *record) (versions []iam.MasterKey, err error) {
 	return versions, nil
 }
 
-// unwrap learns the keys in a row. The caller holds k.mu.
+// unwrap decrypts a row's keys and adds them to k.known. The caller holds k.mu.
 func (k *Keyring) unwrap(wrapped, earlier []byte) error {
 	own, err := k.cfg.Key()
 	if err != nil {
@@ -273,8 +276,8 @@ func tokenKeyOf(master []byte) []byte {
 	return mac.Sum(nil)
 }
 
-// TokenKey returns the key for the tokens of the metadata service, or nil without the master key. It is derived from
-// the newest version, and does not reveal that version.
+// TokenKey returns the key for instance metadata service tokens, or nil without the master key. It is derived from the
+// newest version, and does not reveal that version.
 func (k *Keyring) TokenKey() []byte {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -24,7 +24,7 @@ const (
 	maxVersions = 4096
 	// MaxKeepSessions is the longest duration of a session.
 	MaxKeepSessions = 36 * time.Hour
-	// A commit seals at most batchRows rows again, and little more than batchBytes.
+	// One commit re-encrypts at most batchRows rows, and about batchBytes bytes.
 	batchRows  = 32
 	batchBytes = 1 << 20
 	// settleTime is longer than a request takes from sealing a secret to committing it.
@@ -39,7 +39,7 @@ type Rotator struct {
 
 // Status is the state of the master key.
 type Status struct {
-	Version int       `json:"version"`          // version of the key that seals; the first key has version 1
+	Version int       `json:"version"`          // the active key version, starting at 1
 	Rotated time.Time `json:"rotated,omitzero"` // when that version was created
 	// Pending is the number of rows that still have a secret which an older version has sealed.
 	Pending int `json:"pending"`
@@ -89,7 +89,7 @@ func holders(store kv.Store, r *cluster.Roster) []cluster.NodeInfo {
 	return slices.DeleteFunc(r.Current(), func(m cluster.NodeInfo) bool { return m.Restricted })
 }
 
-// Rotate commits a new version of the key, and seals all secrets again. Sessions of older versions end after
+// Rotate commits a new version of the key, and re-encrypts all secrets. Sessions of older versions expire after
 // keepSessions at the latest. If Rotate is interrupted after the commit, Run finishes the work.
 func (t *Rotator) Rotate(ctx context.Context, keepSessions time.Duration) (Status, error) {
 	k := t.Keyring
@@ -140,7 +140,7 @@ func (k *Keyring) planRotation(ctx context.Context, b *kv.Batch, key []byte, kee
 	var earlier []byte
 	for i, v := range old.Versions {
 		if until := r.Rotated.Add(keepSessions); keepSessions == 0 {
-			v.SessionsUntil = time.Time{} // also on nodes whose clocks are behind
+			v.SessionsUntil = time.Time{} // the zero time is expired even on nodes whose clocks are behind
 		} else if i == len(old.Versions)-1 || v.SessionsUntil.After(until) {
 			v.SessionsUntil = until
 		}
@@ -170,7 +170,7 @@ func (r *record) put(b *kv.Batch, revision kv.Index) error {
 }
 
 // Run finishes rotations that were interrupted, until ctx is done. A request that began before a rotation may commit a
-// secret with the old key afterwards, so Run also looks at all rows once more when the rotation has settled.
+// secret with the old key afterwards, so Run also scans all rows again once settleTime has passed.
 func (t *Rotator) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	k, checked := t.Keyring, 1
 	job := controller.New(controller.Config[controller.Singleton]{
@@ -194,8 +194,8 @@ func (t *Rotator) Run(ctx context.Context, log *slog.Logger, metrics *controller
 	kv.Coordinate(ctx, k.cfg.Store, job.Run)
 }
 
-// reseal seals all secrets with the newest key, and records that. A row that cannot be read keeps no other row from
-// being sealed.
+// reseal re-encrypts all secrets with the newest key, and records completion. An unreadable row does not block the
+// others.
 func (t *Rotator) reseal(ctx context.Context) error {
 	k := t.Keyring
 	began, err := k.load(ctx, k.cfg.Store)
@@ -253,7 +253,7 @@ func (t *Rotator) resealRows(ctx context.Context, rows table.SealedRows) (unread
 }
 
 // scan calls found for each row that has a secret of an older key, or cannot be read, until found returns false. value
-// is the row with the newest key. from is the first row, or nil.
+// is the row re-encrypted with the newest key. from is the first row, or nil.
 func (t *Rotator) scan(
 	v kv.View, rows table.SealedRows, from []byte, found func(it kv.Iterator, value []byte, err error) bool,
 ) error {

@@ -37,7 +37,8 @@ func (s *Service) checkShareable(ctx context.Context, id string) error {
 	return err
 }
 
-// checkAbsent returns an error if following an account would replace the users of an account of this region.
+// checkAbsent returns an error if the account already exists in this region, because replicating it would replace its
+// users.
 func (s *Service) checkAbsent(ctx context.Context, id string) error {
 	if err := iam.CheckAccountID(id); err != nil {
 		return err
@@ -90,7 +91,8 @@ func (s *Service) Follow(ctx context.Context, id string, replace bool) error {
 	return s.pull(ctx, id, now)
 }
 
-// Unshare stops sharing an account and lifts its guard. Each region keeps the account as it is.
+// Unshare stops sharing an account and lifts its guard (the protection of its retention locks and KMS keys). Each
+// region keeps the account as it is.
 func (s *Service) Unshare(ctx context.Context, id string) error {
 	if _, ok := s.now().accounts[id]; !ok {
 		return notShared(id)
@@ -137,7 +139,7 @@ func (s *Service) LiftGuard(ctx context.Context, id string, d time.Duration) err
 }
 
 // Recover revokes the credentials of an account that the previous peer knows or may have made, and returns a new access
-// key of the account's root. The pair must have been cut.
+// key of the account's root. The regions must first be unpaired with [Service.Cut].
 func (s *Service) Recover(ctx context.Context, id string) (iam.AccessKey, error) {
 	if a, ok := s.now().accounts[id]; !ok {
 		return iam.AccessKey{}, notShared(id)

@@ -55,7 +55,7 @@ type Endpoint[Request, Response any] struct {
 	Name    string
 	MaxBody int64 // size limit for the stream after the request, and for the stream after the response
 
-	control bool // the call is for no account
+	control bool // a control call, which is not tied to an account
 }
 
 // Handle sets the function that serves the peer's calls. It must be called before [Service.Serve]. h runs only for an
@@ -76,8 +76,8 @@ func (e Endpoint[Request, Response]) Handle(
 	}
 }
 
-// Call calls the peer for a shared account. body may be nil, and is not read after Call has returned. The error is that
-// of body, the *errs.E of the peer's handler, or wraps [ErrUnavailable].
+// Call calls the peer for a shared account. body may be nil, and is not read after Call has returned. The error is a
+// read error from body, the *errs.E of the peer's handler, or one that wraps [ErrUnavailable].
 func (e Endpoint[Request, Response]) Call(
 	ctx context.Context, s *Service, account string, in *Request, body io.Reader,
 ) (*Response, error) {
@@ -109,7 +109,7 @@ type call struct {
 	maxStream     int64
 }
 
-// failure is the document of an error.
+// failure is the JSON body of an error response.
 type failure struct {
 	Kind                      errs.Kind
 	Reason, Message, Resource string
@@ -197,7 +197,7 @@ func (b *borrowedReader) Read(p []byte) (n int, _ error) {
 	return n, b.err
 }
 
-// release returns the error of the reader, if it has failed.
+// release blocks further reads, and returns the reader's error, if it has failed.
 func (b *borrowedReader) release() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -101,10 +101,11 @@ func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, store, func(ctx context.Context) {
 		following := controller.New(controller.Config[string]{
 			Name: "shared-accounts", Logger: s.cfg.Logger, Metrics: metrics, Workers: 4, MaxBackoff: 10 * time.Second,
-			Essential: true, // carries revocations
+			Essential: true, // exempt from quarantine, because it replicates credential revocations
 			Account:   func(_ context.Context, id string) (string, error) { return id, nil },
 			Reconcile: func(ctx context.Context, id string) (controller.Result, error) {
-				if err := s.reconcile(ctx, id); err != nil { // without a kind, so that the status names every failure
+				// Drop the error kind, so that the status shows every failure.
+				if err := s.reconcile(ctx, id); err != nil {
 					return controller.Result{}, fmt.Errorf("the account %s: %s", id, explain(err))
 				}
 				return controller.Result{}, nil
@@ -117,7 +118,7 @@ func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 			MinBackoff: heartbeatInterval, MaxBackoff: 5 * time.Second,
 			Sources: []controller.Source[controller.Singleton]{controller.OnPut(store, pairs.Prefix)},
 			Reconcile: func(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
-				if wait := time.Until(next); wait > 0 { // or the peer could cause commits in a tight loop
+				if wait := time.Until(next); wait > 0 { // otherwise the peer could cause commits in a tight loop
 					return controller.Result{AgainAfter: wait}, nil
 				}
 				next = time.Now().Add(heartbeatInterval / 2)
@@ -131,7 +132,7 @@ func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 	})
 }
 
-// watch sends a heartbeat, and adds the shared accounts if either region has changed since seen.
+// watch sends a heartbeat, and enqueues the shared accounts if either region has changed since seen.
 func (s *Service) watch(ctx context.Context, seen *[3]kv.Index, add func(string)) (controller.Result, error) {
 	if err := s.cfg.State.CatchUp(ctx); err != nil {
 		return controller.Result{}, err
@@ -154,8 +155,8 @@ func (s *Service) watch(ctx context.Context, seen *[3]kv.Index, add func(string)
 	return controller.Result{AgainAfter: heartbeatInterval}, nil
 }
 
-// reconcile pulls the identities of an account from the peer if the peer is its home region, or has the better claim to
-// be.
+// reconcile pulls the identities of an account from the peer if the peer is its home region, or wins when both claim to
+// be: the higher epoch wins, then the lower region name.
 func (s *Service) reconcile(ctx context.Context, id string) error {
 	now := s.now()
 	if !now.shares(id) {
@@ -178,7 +179,7 @@ func (s *Service) reconcile(ctx context.Context, id string) error {
 }
 
 // pull makes an account a replica of the peer's, in one commit with its identities. It fails if the account's sharing
-// is no longer as in before.
+// has changed since the snapshot before was taken.
 func (s *Service) pull(ctx context.Context, id string, before *snapshot) error {
 	theirs, stream, err := accountCall.Open(ctx, s, "", &accountRequest{ID: id, Identities: true})
 	if err != nil {
@@ -206,7 +207,7 @@ func (s *Service) pull(ctx context.Context, id string, before *snapshot) error {
 		}
 		pair, err := pairs.Encode(&now.pairRecord)
 		b.IfRevision(pairs.Key("", ""), now.revision)
-		b.Put(pairs.Key("", ""), pair) // as in update
+		b.Put(pairs.Key("", ""), pair) // write the pair's row to conflict with other changes, as update does
 		b.IfRevision(accounts.Key(id, ""), old.revision)
 		b.Put(accounts.Key(id, ""), row)
 		return err
@@ -217,7 +218,7 @@ func (s *Service) pull(ctx context.Context, id string, before *snapshot) error {
 	return s.cfg.State.CatchUp(ctx)
 }
 
-// compare returns the State of an AccountStatus.
+// compare compares an account with the peer's copy, and returns the text for AccountStatus.State.
 func (s *Service) compare(ctx context.Context, id string) string {
 	theirs, err := accountCall.Call(ctx, s, "", &accountRequest{ID: id}, nil)
 	if err != nil {

@@ -22,11 +22,11 @@ import (
 )
 
 const (
-	controlTimeout = 10 * time.Second // control timeout of a handshake, and of a call without data
-	stallTimeout   = 2 * time.Minute  // stall timeout of a call in which no byte moves
-	idleTimeout    = time.Minute      // idle timeout of a client's connection; servers wait longer
+	controlTimeout = 10 * time.Second // bounds a handshake, and a call without data
+	stallTimeout   = 2 * time.Minute  // aborts a call that transfers no data for this long
+	idleTimeout    = time.Minute      // closes an idle client connection; servers wait longer
 	keptConns      = 256
-	limitedRead    = 16 << 10 // bytes; parallel calls alternate in chunks of this size while there is a limit
+	limitedRead    = 16 << 10 // bytes; parallel calls alternate in chunks of this size under a bandwidth limit
 )
 
 // link holds the connections to the peer, and shares the bandwidth among them.
@@ -57,7 +57,8 @@ func (l *link) privateKey(p *pairRecord) (ed25519.PrivateKey, error) {
 	return ed25519.NewKeyFromSeed([]byte(seed.Reveal())), nil
 }
 
-// certificate returns a certificate for the key of this region. Only the key counts, so no clock can break the link.
+// certificate returns a certificate for the key of this region. The peer verifies only the public key, so clock skew
+// cannot break the link.
 func (l *link) certificate() (*tls.Certificate, error) {
 	key, err := l.privateKey(&l.state.now().pairRecord)
 	if err != nil {
@@ -150,7 +151,7 @@ func (l *link) closeIdle() {
 // transfer is one call, on either side. Its context ends when the call stalls.
 type transfer struct {
 	link    *link
-	account string // "" for the calls of this package, which the limit does not hold up
+	account string // empty for control calls, which are exempt from the bandwidth limit
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	stall   *time.Timer
@@ -178,7 +179,7 @@ type readerFunc func([]byte) (int, error)
 // Read implements io.Reader.
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// pace returns a reader that keeps to the limit, and fails once the account is no longer shared.
+// pace returns a reader that enforces the bandwidth limit, and fails once the account is no longer shared.
 func (t *transfer) pace(r io.Reader, limiter *rate.Limiter) io.Reader {
 	return readerFunc(func(p []byte) (int, error) {
 		now := t.link.state.now()

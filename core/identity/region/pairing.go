@@ -201,7 +201,7 @@ func (s *Service) redeem(ctx context.Context, t *token, r Reach) error {
 	}
 	defer response.Close()
 	return s.update(ctx, func(_ table.Tx, p *pairRecord) error {
-		_, err := s.ownSite(p, r) // fails if a third region was faster
+		_, err := s.ownSite(p, r) // fails if this region was paired with another meanwhile
 		p.Peer, p.Invitation = &t.Site, nil
 		return err
 	})

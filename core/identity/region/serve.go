@@ -21,7 +21,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// The calls that a node serves share maxServed bytes for their documents. Each call counts for at least minServed.
+// maxServed limits the total size of the JSON requests that a node handles concurrently. Each call counts as at least
+// minServed bytes.
 const (
 	maxServed = 64 << 20
 	minServed = maxServed / (2 * keptConns)
@@ -47,8 +48,9 @@ func (s *Service) Serve(ctx context.Context, listener net.Listener, catchUp func
 		ErrorLog:    slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug), // any client can cause these
 		BaseContext: func(net.Listener) context.Context { return ctx },
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(controlTimeout)) // for a refused body
-			size, _ := documentLength(r.Header)                                               // checked later
+			// Bounds reading the body of a rejected request.
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(controlTimeout))
+			size, _ := documentLength(r.Header) // checked later
 			if size = max(size, minServed); !served.TryAcquire(size) {
 				refuse(w, "there are too many calls")
 				return
@@ -167,5 +169,5 @@ func writeFailure(w http.ResponseWriter, status int, f failure) {
 	document, _ := json.Marshal(f) // has only strings and a number
 	w.Header().Set(lengthHeader, strconv.Itoa(len(document)))
 	w.WriteHeader(status)
-	_, _ = w.Write(document) // an error means that the peer has left
+	_, _ = w.Write(document) // an error means that the peer has disconnected
 }

@@ -32,8 +32,8 @@ type Config struct {
 	Listen, Endpoint string
 }
 
-// Service manages the pair, and makes and serves its calls. It is safe for concurrent use, but for [Endpoint.Handle].
-// A nil Service has no peer.
+// Service manages the pair, and makes and serves its calls. It is safe for concurrent use, except for
+// [Endpoint.Handle]. A nil Service has no peer.
 type Service struct {
 	cfg      Config
 	link     *link
@@ -76,7 +76,7 @@ func (s *Service) PeerOf(_ context.Context, account string) (string, error) {
 	return "", nil
 }
 
-// Guarded reports whether an account's locks are protected from being weakened.
+// Guarded reports whether an account's retention locks and KMS keys are protected from being weakened.
 func (s *Service) Guarded(_ context.Context, account string) (bool, error) {
 	return s != nil && s.cfg.State.Sharing(account).Guarded, nil
 }

@@ -29,7 +29,7 @@ type Site struct {
 type pairRecord struct {
 	Sealed     []byte      // the seed of this region's key
 	Peer       *Site       // nil unless paired
-	Invitation *invitation // invitation of the token that has not been used
+	Invitation *invitation // the outstanding pairing token, if any
 	Limit      int64       // bytes a second; 0 means no limit
 
 	revision kv.Index
@@ -37,8 +37,8 @@ type pairRecord struct {
 
 // accountRecord is the row of an account that is shared, or was shared until the pair was cut.
 type accountRecord struct {
-	Follows     bool      // the peer is the home
-	Cut         bool      // only the guard is left
+	Follows     bool      // the peer is the account's home region
+	Cut         bool      // unpaired; the account remains guarded (see iam.Sharing)
 	Epoch       int64     // incremented when the home region changes; the higher epoch wins
 	Digest      string    // digest of the identities that were last taken from the home
 	LiftedUntil time.Time // the guard is suspended until this time

@@ -20,7 +20,8 @@ import (
 const (
 	maxLoads = 8 // accounts that are read at a time
 
-	// LoadTimeout limits a load. No request's context does, because other requests may wait for the same load.
+	// LoadTimeout limits a load. A load does not use a request's context, because other requests may wait for the same
+	// load.
 	LoadTimeout = 30 * time.Second
 )
 
@@ -29,7 +30,7 @@ const (
 type Cache struct {
 	// Lock locks the service's state for writing. The service applies commits under the same lock.
 	Lock sync.Locker
-	// Limit is the total weight above which Trim drops accounts.
+	// Limit is the total weight (a cost defined by the service) above which Trim evicts accounts.
 	Limit int
 	// MaxWeight is the most that an account counts for. Otherwise a few large accounts would displace all others and
 	// each other, and be read again for each request.
@@ -209,6 +210,8 @@ func (c *Cache) Clear() {
 	c.visit(func() bool { return len(c.queue) > 0 })
 }
 
+// visit runs the CLOCK sweep while more returns true, for at most two passes. It evicts accounts that are not recently
+// used, pinned or kept.
 func (c *Cache) visit(more func() bool) {
 	for n := 2 * len(c.queue); n > 0 && more(); n-- {
 		a := c.queue[0]
@@ -225,5 +228,5 @@ func (c *Cache) drop(a *Account) {
 	c.Grow(a.ID, -a.weight)
 	delete(c.accounts, a.ID)
 	c.Drop(a)
-	a.Value = nil // whoever touches the account may still refer to it
+	a.Value = nil // free the data, because callers of Touch may still hold a
 }

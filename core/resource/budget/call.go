@@ -1,5 +1,5 @@
 // Package budget limits the bytes of control records that each account holds, over all services. So it also limits the
-// memory that an account can make a server use for its records, which AWS's quotas of counts do not.
+// memory that an account can make a server use for its records, which AWS's count-based quotas do not.
 //
 // # Guarantees
 //
@@ -14,7 +14,7 @@
 //   - Neither the memory of the ledger nor its startup time grows with the rows: it holds a sum for each account, and a
 //     derived.Table.
 //
-// The package knows no kind of record: the packages that own the rows declare their families.
+// The package knows no record types. The packages that own the rows declare them as controlstore.Family values.
 package budget
 
 import (
@@ -30,8 +30,8 @@ import (
 // the reason by the code that their service has for a quota.
 const Exceeded errs.Reason = "RecordQuotaExceeded"
 
-// FollowUp is how many bytes a call may add beyond the limit once one of its commits has fitted, so that the call can
-// finish or undo what it has begun.
+// FollowUp is how many bytes a call may add beyond the limit once one of its commits has been admitted, so that the
+// call can finish or undo what it has begun.
 const FollowUp = 64 << 10
 
 type callKey struct{}
@@ -49,7 +49,8 @@ var exempt = [...]string{
 	"Cancel", "Complete", "Delete", "Deregister", "Detach", "Disable", "Disassociate", "Reboot", "Release", "Remove",
 	"Retire", "Revoke", "ScheduleKeyDeletion", "StartInstances", "Stop", "Terminate", "Unassign", "Untag",
 	"UpdateAccessKey",
-	"CreateSignInLink", "SignIn", "SignOut", // needed to delete by the console; core/identity/iam limits their rows
+	// Needed to delete resources in the console; core/identity/iam limits their rows.
+	"CreateSignInLink", "SignIn", "SignOut",
 }
 
 // For returns the context for an account's call of an action, such as "CreateRole". It applies [WithReserve].

@@ -31,7 +31,7 @@ type Config struct {
 	Logger   *slog.Logger
 
 	Numerous   []Numerous
-	Remembered int // how many of the numerous rows the Ledger remembers; 0 means 200,000
+	Remembered int // how many Numerous rows the Ledger caches; 0 means 200,000
 }
 
 // Ledger tracks the bytes that are charged to each account for its rows. It is safe for concurrent use. Close it before
@@ -56,11 +56,11 @@ type book struct {
 
 	numerous map[uint64]charge // cached charges of Numerous rows, by key hash
 	spared   int               // how many of them the last call of forget has kept
-	initial  accuracy          // initial accuracy of the accounts that are not in the book
+	initial  accuracy          // accuracy assigned to accounts that are not yet in the book
 	changes  map[uint64]charge // the numerous rows that have changed during a count; nil at other times
 }
 
-// The entries of the table, which has the rows that are not numerous.
+// Key prefixes in book.table, which holds the charges for all but the [Numerous] rows.
 const (
 	rowEntry = "r" // key -> the bytes and the account of its charge
 	sumEntry = "s" // account -> the sum of these bytes
@@ -84,6 +84,7 @@ type account struct {
 	accuracy accuracy
 }
 
+// charge is the number of bytes that one row counts against an account.
 type charge struct {
 	to       *account
 	bytes    int32
@@ -252,7 +253,7 @@ func (l *Ledger) price(b *book, same map[rowID]charge, f *family, key, value []b
 		}
 	case f.Owner != nil:
 		if owner = f.Owner(key, value); owner == "" {
-			return charge{}, true // the server's own
+			return charge{}, true // the row belongs to the server
 		}
 	default:
 		if owner = controlstore.AccountInKey(key); owner == "" {

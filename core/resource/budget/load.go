@@ -26,7 +26,7 @@ func (l *Ledger) load(ctx context.Context, v kv.View) error {
 	if err := b.table.Load(ctx, v, derived.Source{Ranges: l.ranges(false), Set: set}); err != nil {
 		return err
 	}
-	clear(b.accounts) // they have only the changes
+	clear(b.accounts) // so far they hold only deltas; the table has the totals
 	for id, sum := range b.table.Scan(sumEntry, "") {
 		b.account(string(id)).used, _ = binary.Varint(sum)
 	}

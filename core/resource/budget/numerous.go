@@ -49,13 +49,13 @@ func (n Numerous) each(ctx context.Context, v kv.View, account string, f func(ke
 type accuracy uint8
 
 const (
-	exact      accuracy = iota // all rows are remembered
-	upperBound                 // some rows were forgotten
+	exact      accuracy = iota // the charges of all rows are cached
+	upperBound                 // some charges were evicted
 	uncounted                  // some rows were never read
 )
 
-// forget drops the charges for numerous rows. It spares the accounts that use half of their budget, or each of their
-// calls might have their rows counted. The caller holds l.mu.
+// forget evicts the cached charges of Numerous rows. It spares accounts that use over half of their budget, because
+// otherwise each of their calls might trigger a recount. The caller holds l.mu.
 func (l *Ledger) forget() {
 	spared := map[*account]bool{}
 	for _, a := range l.book.accounts {
@@ -84,6 +84,8 @@ func (l *Ledger) count(ctx context.Context, id string) (used int64, err error) {
 	return used, err
 }
 
+// countInTurn implements count. It reads the rows without holding l.mu, and then applies the changes committed
+// meanwhile.
 func (l *Ledger) countInTurn(ctx context.Context, id string) (int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ErrLocked is returned by the Remove of [Hooks] when only locked resources are left. The step that skips a resource
-// must report it: a separate survey could miss a lock that expires in between, and the resource would lose its owner.
+// ErrLocked is returned by [Hooks].Remove when only locked resources are left. The step that skips a resource must
+// report it: a separate survey could miss a lock that expires in between, and the resource would lose its owner.
 var ErrLocked = errors.New("closure: locked resources are left")
 
 // The range of the waiting period for shared keys, as in KMS's ScheduleKeyDeletion.
@@ -57,7 +57,7 @@ func (s *Service) Delete(ctx context.Context, account string, keyDays int) error
 
 // remove deletes as much of an account as it can now.
 func (s *Service) remove(ctx context.Context, r *Record) error {
-	// The deletion may have begun before the suspension has ended, and may take long.
+	// The deletion may have begun before suspension was complete, and may take long.
 	if _, err := s.runAll(ctx, r.account, func(h Hooks) Step { return h.Suspend }); err != nil {
 		s.Logger.Warn("an account that is being deleted is not suspended yet", "account", r.account, "err", err)
 	}
@@ -89,7 +89,7 @@ func (s *Service) remove(ctx context.Context, r *Record) error {
 	return nil
 }
 
-// noteProgress stores which resources a deletion waits for. failure may be nil.
+// noteProgress records which resources the deletion is waiting for. failure may be nil.
 func (s *Service) noteProgress(ctx context.Context, r *Record, resources string, failure error) error {
 	next := *r
 	next.Waiting = resources
@@ -102,6 +102,8 @@ func (s *Service) noteProgress(ctx context.Context, r *Record, resources string,
 	return s.commit(ctx, r, &next)
 }
 
+// removeRows deletes an account's rows from the control shard. If retained is set, it keeps those that s.Retains
+// selects.
 func (s *Service) removeRows(ctx context.Context, account string, retained bool) error {
 	rows, err := s.rowsOf(ctx, account)
 	if err != nil {
@@ -110,7 +112,7 @@ func (s *Service) removeRows(ctx context.Context, account string, retained bool)
 	if retained {
 		rows = slices.DeleteFunc(rows, func(row string) bool { return s.Retains(account, row) })
 	}
-	slices.Reverse(rows) // a row whose parent is gone would not be found again
+	slices.Reverse(rows) // children first: an orphaned row could not be found again
 	for some := range slices.Chunk(rows, rowsPerCommit) {
 		var b kv.Batch
 		for _, key := range some {

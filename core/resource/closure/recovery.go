@@ -19,7 +19,8 @@ import (
 // account has stored, deletes none of it, and the owner releases what has passed a review. Work that is stored later
 // runs as usual, so the owner can clean up.
 
-// suspendedPrefix begins the rows, without a value, of suspended work. The account and the resource follow.
+// suspendedPrefix is the key prefix of the empty rows that mark work as suspended. The account and the resource follow
+// it.
 const suspendedPrefix = "closure.s"
 
 func suspendedKey(w controller.Work) []byte { return []byte(suspendedPrefix + w.Account + w.Resource) }
@@ -61,7 +62,7 @@ type Review struct {
 	Grants    []table.Authority `json:"grants"`    // access for others; never suspended
 }
 
-// Review returns the stored authority of an account.
+// Review lists an account's stored background work and the access that it grants to others.
 func (s *Service) Review(ctx context.Context, account string) (*Review, error) {
 	r := &Review{Suspended: []table.Authority{}, Active: []table.Authority{}, Grants: []table.Authority{}}
 	if err := s.Closed.CatchUp(ctx); err != nil {

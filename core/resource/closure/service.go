@@ -18,13 +18,14 @@ import (
 // Step does some work for an account. It must be safe to repeat, and is called again until it reports that it is done.
 type Step func(ctx context.Context, account string) (done bool, err error)
 
-// Hooks are what a service does for an account besides pausing its controllers and deleting its rows. Only Name is
-// required.
+// Hooks are a service's callbacks for closing, reopening and deleting an account. Pausing its controllers and deleting
+// its rows need no hook. Only Name is required.
 type Hooks struct {
 	Name string // name of the resources, for messages: "instances"
 	// Suspend stops activity that runs without a request or a controller, and deletes nothing. Resume undoes that.
 	Suspend, Resume Step
-	// Survey adds the resources that no quota counts, the locks, and the shared keys.
+	// Survey adds to the inventory the service's locked resources, its shared keys, and any resources that no quota
+	// counts.
 	Survey func(ctx context.Context, account string, to *Inventory) error
 	// Remove deletes data outside the control shard, and the rows that others count or depend on. If locks protect
 	// something, Remove deletes the rest and returns [ErrLocked].
@@ -37,7 +38,7 @@ type Hooks struct {
 type Inventory struct {
 	Resources map[string]int64 `json:"resources"`       // keyed by the name of a quota, or of another kind of resource
 	Records   map[string]int64 `json:"records"`         // control shard rows, by the first part of their keys
-	Locks     []string         `json:"locks,omitempty"` // the first things that a deletion must keep
+	Locks     []string         `json:"locks,omitempty"` // up to maxLocks resources that a deletion must keep
 	// SharedKeys holds the ARNs of all KMS keys that other accounts may use. Their data may depend on these keys.
 	SharedKeys []string `json:"sharedKeys,omitempty"`
 }
@@ -60,7 +61,8 @@ func (i *Inventory) AddLock(format string, args ...any) (more bool) {
 	return len(i.Locks) < maxLocks
 }
 
-// Service executes the states of accounts. It is safe for concurrent use once its fields are set.
+// Service suspends, resumes or deletes each account's resources according to its [State]. It is safe for concurrent use
+// once its fields are set.
 type Service struct {
 	Store    kv.Store
 	Closed   *Set              // this node's set of closed accounts
@@ -109,7 +111,7 @@ func (s *Service) rowsOf(ctx context.Context, account string) (rows []string, er
 	return rows, err
 }
 
-// Run executes the states until ctx is done. In a cluster, only one node does this work.
+// Run reconciles the accounts that are not open, until ctx is done. In a cluster, only one node does this work.
 func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, s.Store, controller.New(controller.Config[string]{
 		Name: "closed-accounts", Reconcile: s.reconcile, Workers: 4, MaxBackoff: maxPoll, Logger: s.Logger,
@@ -121,17 +123,19 @@ func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 const (
 	// The wait for a step that is not done grows from minPoll to maxPoll.
 	minPoll, maxPoll = 100 * time.Millisecond, 10 * time.Second
-	// maxRecheck is the longest time between two suspensions. A request that was in progress when its account was
-	// closed may still start something.
+	// maxRecheck is the longest time between two runs of a closed account's Suspend hooks. A request that was in
+	// progress when its account was closed may still start something.
 	maxRecheck = time.Hour
 	// resumeTimeout is how long the background work of a reopened account waits for resources that cannot be resumed.
 	resumeTimeout = 5 * time.Minute
-	// retryRetained is the time between two deletions of a retained account. Each reads all of its locked versions.
+	// retryRetained is the interval between attempts to delete a retained account. Each attempt reads all of the
+	// account's locked versions.
 	retryRetained = 24 * time.Hour
 	// rowsPerCommit is the number of rows that one commit deletes.
 	rowsPerCommit = 200
 )
 
+// reconcile runs the hooks that an account's state calls for, and advances the state when they are done.
 func (s *Service) reconcile(ctx context.Context, account string) (controller.Result, error) {
 	ctx = kv.WithReserve(ctx, kv.ReserveAll) // closing revokes access, and deleting frees space
 	r, err := Read(ctx, s.Store, account)

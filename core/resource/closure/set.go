@@ -68,7 +68,7 @@ func Read(ctx context.Context, store kv.Store, account string) (r *Record, err e
 	return r, err
 }
 
-// Enter adds a change of the state to a batch. It refuses to leave the state Deleting.
+// Enter adds a state transition to b. It refuses to leave the state Deleting.
 func (r *Record) Enter(b *kv.Batch, state State) error {
 	switch {
 	case r.State == state, r.State == "" && state == Reopening, r.State == Retained && state == Closed:
@@ -135,7 +135,7 @@ func (s *Set) load(it kv.Iterator, _ kv.Index) error {
 	return nil
 }
 
-// stateOf treats an account with an unreadable row as closed. The controller reports the row.
+// stateOf decodes the state in a row. An unreadable row counts as Closed; the controller reports it.
 func stateOf(value []byte) State {
 	if r, err := records.Decode(value); err == nil {
 		return r.State
@@ -172,7 +172,7 @@ func (s *Set) apply(ev kv.Event) {
 }
 
 func (s *Set) set(all map[string]State) {
-	s.pauses.Set(slices.Collect(maps.Keys(all))) // first, so that no work fails for a refusal instead of waiting
+	s.pauses.Set(slices.Collect(maps.Keys(all))) // pause first, so that background work waits instead of being denied
 	s.states.Store(&all)
 }
 

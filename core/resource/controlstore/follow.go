@@ -20,7 +20,7 @@ type Memory struct {
 	// unchanged. So Load must close the iterator before it replaces the copy, because only closing distinguishes an
 	// error from the end of the rows.
 	Load func(rows kv.Iterator, index kv.Index) error
-	// A copy in a Table has LoadView instead of Load, and is loaded again if the Table fails.
+	// If the copy is kept in Table, set LoadView instead of Load. The copy is reloaded if the Table fails.
 	Table    *derived.Table
 	LoadView func(context.Context, kv.View) error
 	// Apply applies one commit. The commit may have changed only rows with other prefixes.
@@ -56,7 +56,7 @@ func Follow(ctx context.Context, store kv.Store, log *slog.Logger, mem Memory) (
 		Prefix: mem.Prefix,
 	}
 	err := sub.Start(ctx)
-	if err != nil && mem.Table != nil && mem.Table.Err() != nil { // the rows may be intact
+	if err != nil && mem.Table != nil && mem.Table.Err() != nil { // the table failed, but its source rows may be intact
 		err = sub.Start(ctx)
 	}
 	if err != nil {
@@ -103,6 +103,7 @@ func (f *Follower) load(ctx context.Context, v kv.View) error {
 	return errors.Join(f.mem.Load(it, v.Index()), it.Close())
 }
 
+// view returns a snapshot of the rows, from the node's partial replica (its share) if that covers the prefix.
 func (f *Follower) view(ctx context.Context) (kv.View, error) {
 	if own := kv.ShareOf(f.store); own != nil && own.Covers(f.mem.Prefix) {
 		return own.List(ctx, f.mem.Prefix)

@@ -17,8 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
-// Entry says under which terms an [Index] lists an id. A term is a path, such as "image/<viewer>/<owner>". Terms and
-// ids with a NUL are omitted.
+// Entry holds the search terms under which an [Index] lists an id. A term is a path, such as "image/<viewer>/<owner>".
+// Terms and ids with a NUL are omitted.
 type Entry struct {
 	ID    string
 	Terms []string
@@ -53,10 +53,10 @@ const (
 // posting lists an id under a term, which ends in a slash.
 type posting struct{ term, id string }
 
-// OpenIndex indexes the rows whose keys begin with the prefixes in indexers. No prefix may begin with another. what
-// says what the rows hold, and must differ for each Index. Indexers must depend only on their arguments. A row that
-// cannot be decoded is logged and left out. A node with a kv.Share serves no listings, so it reads the rows only when
-// it first needs them; the rows must have no share.Rule.
+// OpenIndex indexes the rows whose keys begin with the prefixes in indexers. No prefix may begin with another. The
+// argument what describes the rows and must differ for each Index. Indexers must depend only on their arguments. A row
+// that cannot be decoded is logged and left out. A node with a partial replica (kv.Share) serves no listings, so it
+// reads the rows only when it first needs them; the rows must have no share.Rule.
 func OpenIndex(
 	ctx context.Context, store kv.Store, log *slog.Logger, what string, indexers map[string]Indexer,
 ) (x *Index, err error) {
@@ -236,7 +236,7 @@ func (x *Index) heads(paths []string, after string) (heads []posting, _ error) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for _, path := range slices.Compact(slices.Sorted(slices.Values(paths))) {
-		if path += "/"; strings.Contains(path, "\x00") { // from a client
+		if path += "/"; strings.Contains(path, "\x00") { // a client may send a NUL, which no term contains
 			continue
 		}
 		for p, ok := x.first(path, ""); ok; p, ok = x.first(path, p.term[len(path):]+"\x01") {
@@ -251,7 +251,7 @@ func (x *Index) heads(paths []string, after string) (heads []posting, _ error) {
 	return heads, x.table.Err()
 }
 
-// advance replaces the heads that have an id by the next postings of their terms.
+// advance replaces each head for the given id with the next posting of its term, keeping heads sorted.
 func (x *Index) advance(heads []posting, id string) ([]posting, error) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

@@ -28,7 +28,7 @@ type Record interface {
 func (s Schema) Encode(r Record) []byte {
 	b, err := r.MarshalMsg(append(make([]byte, 0, 1+r.Msgsize()), byte(s)))
 	if err != nil {
-		panic(fmt.Sprintf("encoding %T: %v", r, err)) // only slices beyond the limits that their packages declare
+		panic(fmt.Sprintf("encoding %T: %v", r, err)) // only if a slice exceeds its declared size limit
 	}
 	return b
 }

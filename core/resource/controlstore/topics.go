@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// AccountTopic returns the topic (see package share) of the hosts that run something for an account.
+// AccountTopic returns the replication topic (see package share) for the hosts that run an account's resources.
 func AccountTopic(account string) string { return share.Topic("account", account) }
 
 // AccountOfTopic is the inverse of [AccountTopic].
@@ -15,7 +15,8 @@ func AccountOfTopic(topic string) (account string, ok bool) {
 	return account, account != "" && topic == AccountTopic(account)
 }
 
-// SharedByAccount returns the rules that put the rows with some prefixes into the AccountTopic of their [AccountInKey].
+// SharedByAccount returns rules that route each row with one of the prefixes to the [AccountTopic] of the account in
+// its key.
 func SharedByAccount(prefixes ...string) (all share.Rules) {
 	for _, prefix := range prefixes {
 		all = append(all, share.Rule{Prefix: prefix, Route: func(key, _ []byte, to *share.Routes) error {

@@ -118,8 +118,8 @@ func backOff(ctx context.Context, attempt int) error {
 
 type conditionKey struct{}
 
-// WithCondition returns a context under which [Update] commits only while a row has a value. A controller that calls
-// other services thereby changes nothing once its successor has taken over.
+// WithCondition returns a context under which [Update] commits only while row holds the given value. This fences a
+// controller that calls other services: it can change nothing once its successor has taken over.
 func WithCondition(ctx context.Context, row, value []byte) context.Context {
 	return context.WithValue(ctx, conditionKey{}, kv.KV{Key: row, Value: value})
 }

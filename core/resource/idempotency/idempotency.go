@@ -15,7 +15,7 @@
 //	…
 //	tok.Record(&batch, id)                   // and commit; on kv.ErrConditionFailed begin again
 //
-// The zero Token stands for a call without one: Lookup finds nothing and Record adds nothing.
+// The zero Token represents a call without a client token: Lookup finds nothing and Record adds nothing.
 //
 // The package is independent of actions and resources: ids are plain strings.
 //
@@ -51,7 +51,7 @@ const (
 	schema = 1
 	// sweepBatch bounds one commit of Sweep.
 	sweepBatch = 512
-	// sweepKept bounds the records that one call of Sweep reads and keeps.
+	// sweepKept limits the unexpired records that one call to Sweep reads.
 	sweepKept = 50_000
 )
 
@@ -111,7 +111,7 @@ func (t *Token) Record(b *kv.Batch, ids ...string) {
 }
 
 // Sweep removes the records that are older than a given time, and returns their number. It reads one page at a time,
-// and sleeps between pages, so that it takes at most a tenth of a core. It stops after about 50,000 records that stay.
+// and sleeps between pages, so that it takes at most a tenth of a core. It stops after about 50,000 unexpired records.
 // from holds the position for the next call; nil is the beginning.
 func Sweep(ctx context.Context, s kv.Store, before time.Time, from *[]byte) (int, error) {
 	if *from == nil {
@@ -128,7 +128,8 @@ func Sweep(ctx context.Context, s kv.Store, before time.Time, from *[]byte) (int
 	}
 }
 
-// sweepSome removes the old records of the page that begins at a key, and advances that key, to nil after the end.
+// sweepSome removes the expired records in the page that starts at *from. It advances *from to the next page, or sets
+// it to nil after the last.
 func sweepSome(ctx context.Context, s kv.Store, before time.Time, from *[]byte) (n int, err error) {
 	v, err := s.View(ctx, kv.Control)
 	if err != nil {

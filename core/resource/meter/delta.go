@@ -23,7 +23,8 @@ func ReadResource(d *keys.Decoder) Resource {
 	return Resource{Account: d.String(), Service: d.String(), ID: d.String()}
 }
 
-// AddDelta adds the change of a level to a batch for an index shard. It needs no condition.
+// AddDelta records that a level (a gauge, such as a bucket's size) changes by n. b is a batch for an index shard, and
+// needs no condition for this.
 func AddDelta(b *kv.Batch, now kv.Time, r Resource, usageType string, n int64) {
 	if n == 0 || r.Account == quota.SystemAccount {
 		return
@@ -32,7 +33,7 @@ func AddDelta(b *kv.Batch, now kv.Time, r Resource, usageType string, n int64) {
 	b.Add(append(r.AppendKey(keys.AppendUint64(key, uint64(secondOf(now)))), usageType...), n)
 }
 
-// DecodeDelta decodes the row of a counter of deltas.
+// DecodeDelta decodes a counter row written by [AddDelta].
 func DecodeDelta(key, value []byte) (a Amount, err error) {
 	d := keys.Decode(key[len(DeltaPrefix):])
 	a.At = int64(d.Uint64())
@@ -47,11 +48,11 @@ func DecodeDelta(key, value []byte) (a Amount, err error) {
 	return a, nil
 }
 
-// Stock describes how to measure the levels that deltas change. The ledger needs that for data which is older than the
-// ledger, and to check itself.
+// Stock describes how to recount the levels that [AddDelta] changes. The usage ledger recounts to pick up data that
+// predates it, and to verify its totals.
 type Stock struct {
 	Shard kv.Shard
-	Type  string // type of all that Count does not find
+	Type  string // usage type of the part of Total that Count does not report
 	// Total returns the sum of the levels. The error is kv.ErrNotFound if the resource has just been deleted.
 	Total func(kv.View) (int64, error)
 	// Count adds the levels of other types to found. It begins at a key, stops soon after the deadline, and returns the

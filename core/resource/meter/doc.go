@@ -13,7 +13,7 @@
 //
 // A level changes in the same commit as its cause, so no failure can separate the two, and no further sync is needed.
 // Times are whole seconds of kv.Time.Steady, which ignores jumps of the clock. A Tally loses what it has not stored
-// when its process dies, and nothing of a Tally is counted twice.
+// when its process dies, and never counts anything twice.
 //
 // # Rows
 //
@@ -22,5 +22,5 @@
 //
 // # Out of scope
 //
-// Any service, and any price.
+// The package knows no individual service and no prices.
 package meter

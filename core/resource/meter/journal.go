@@ -24,7 +24,7 @@ const (
 	maxTagBytes = 8 << 10
 )
 
-// Meter reads the rows with a prefix. The prefixes of meters must not overlap.
+// Meter derives usage from the rows with a key prefix. The prefixes of different meters must not overlap.
 type Meter struct {
 	Prefix string
 	// Read depends only on its arguments. name is the key without the prefix. A row has the same Resource, or none, for
@@ -32,7 +32,7 @@ type Meter struct {
 	Read func(name string, value []byte) (Reading, error)
 }
 
-// One returns the level of a resource that counts once for a usage type.
+// One returns a single level with the value 1 for usageType.
 func One(usageType string) []Level { return []Level{{usageType, 1}} }
 
 // Add adds a level to the reading, if the level is positive.
@@ -67,8 +67,9 @@ func (r *Reading) Encode() []byte {
 	return Schema.Encode(r)
 }
 
-// secondOf returns the time at which usage is recorded. After a stop of unknown length that is the doubted clock, or
-// else a new resource would pay for the stop. The ledger takes no time that is still to come.
+// secondOf returns the Unix time at which to record usage. After downtime of unknown length it uses the system clock
+// even though that is not trusted, because a new resource would otherwise be billed for the downtime. The ledger does
+// not accept future times.
 func secondOf(now kv.Time) int64 {
 	if now.Lagging {
 		return now.Latest.Unix()
@@ -78,7 +79,7 @@ func secondOf(now kv.Time) int64 {
 
 // Journal records the changes of metered rows.
 type Journal struct {
-	Store  kv.Store // for the time
+	Store  kv.Store // used only as a clock
 	Meters []Meter
 }
 
@@ -91,9 +92,9 @@ func (j Journal) meterOf(key []byte) *Meter {
 	return nil
 }
 
-// Extend returns a batch for the control shard that has all of b, and the readings of the rows that b changes. It does
-// not modify b. Metering never refuses a commit: the ledger's daily survey reports a row that cannot be read, and
-// notices those that a range has deleted.
+// Extend returns a batch for the control shard that contains b plus the readings of the rows that b changes. It does
+// not modify b. Metering never refuses a commit: the ledger's daily scan reports a row that cannot be read, and notices
+// rows removed by a range deletion.
 func (j Journal) Extend(b *kv.Batch) *kv.Batch {
 	var changes, ofTags []Change
 	for _, op := range b.Ops {
@@ -133,7 +134,8 @@ func PutChanges(b *kv.Batch, at int64, changes []Change) {
 	}
 }
 
-// Put adds the record to the inbox. Records of the same sender and time need different ids, and are sorted by them.
+// Put adds the record to the usage ledger's inbox. Records of the same sender and time need different ids, and are
+// sorted by them.
 func (r *Record) Put(b *kv.Batch, id uint64) {
 	key := keys.AppendString([]byte(InboxPrefix), r.Sender)
 	b.Put(keys.AppendUint64(keys.AppendUint64(key, uint64(r.At)), id), Schema.Encode(r))

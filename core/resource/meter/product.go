@@ -8,16 +8,16 @@ import (
 // Unit is the billing unit of a usage type's quantities and prices. The ledger itself stores raw counts, and levels
 // multiplied by seconds.
 type Unit struct {
-	Name    string // in Cost Explorer
-	FOCUS   string // in the export
-	Size    int64  // how much of the ledger's amounts makes one unit
+	Name    string // name in Cost Explorer
+	FOCUS   string // name in the FOCUS export
+	Size    int64  // raw ledger amount per unit
 	Monthly bool   // Size is to be multiplied by the seconds of the month
 }
 
 // GiB is what AWS's bills call a GB.
 const GiB = 1 << 30
 
-// The units of several services.
+// Units that several services share.
 var (
 	Hours     = Unit{Name: "Hrs", FOCUS: "Hours", Size: int64(time.Hour / time.Second)}
 	GiBMonths = Unit{Name: "GB-Month", FOCUS: "GiB-Months", Size: GiB, Monthly: true}
@@ -25,20 +25,20 @@ var (
 	Requests  = Unit{Name: "Requests", FOCUS: "Requests", Size: 1}
 )
 
-// MonthsOf returns the unit for things that have a price by the month. thing is a noun in the singular.
+// MonthsOf returns the unit for items that are priced per month. thing is a singular noun.
 func MonthsOf(thing string) Unit {
 	return Unit{Name: thing + "-Month", FOCUS: thing + "-Months", Size: 1, Monthly: true}
 }
 
-// Product is a service as a bill names it. Closed months need their usage types, so none may ever be removed.
+// Product describes a service as it appears on a bill. Never remove a usage type: past months still refer to it.
 type Product struct {
 	Service               string // service of its resources
 	Code                  string // in price lists: "AmazonS3"
 	Name                  string // in Cost Explorer: "Amazon Simple Storage Service"
-	Category, Subcategory string // in FOCUS
+	Category, Subcategory string // as in the FOCUS export
 	// Types holds the usage types. A name that ends in a colon stands for all names that begin with it.
 	Types map[string]Unit
-	// Each successful call of the service with the signing name Signing counts once for the usage type Calls.
+	// Each successful API call with the SigV4 signing name Signing counts as one unit of the usage type Calls.
 	Signing, Calls string
 	// Chunked indicates that a call counts for the [Chunks] of its request or its response, whichever is larger.
 	Chunked bool
@@ -46,7 +46,7 @@ type Product struct {
 	Actions map[string]string
 }
 
-// Chunks returns for how many requests a payload counts in SQS and SNS: one for each 64 KiB, and at least one.
+// Chunks returns the number of requests that SQS and SNS bill for a payload: one per 64 KiB, and at least one.
 func Chunks(size int64) int64 { return 1 + max(size-1, 0)/(64<<10) }
 
 // The service and the usage types of the bytes that clients exchange with the APIs other than S3. The ID of a resource
@@ -93,7 +93,8 @@ func (all Products) Find(service, usageType string) (*Product, Unit) {
 // EC2 returns an EC2 resource.
 func EC2(account, id string) Resource { return Resource{account, "ec2", id} }
 
-// EC2Other returns a part of the product that has volumes, snapshots and NAT gateways.
+// EC2Other returns the "EC2 - Other" product, which covers volumes, snapshots and NAT gateways, with the given usage
+// types.
 func EC2Other(types map[string]Unit) Product {
 	return Product{
 		Service: "ec2", Code: "AmazonEC2", Name: "EC2 - Other", Category: "Compute", Subcategory: "Other (Compute)",
@@ -101,7 +102,8 @@ func EC2Other(types map[string]Unit) Product {
 	}
 }
 
-// CloudWatch returns a part of the product that has metrics, alarms, dashboards and logs.
+// CloudWatch returns the CloudWatch product, which covers metrics, alarms, dashboards and logs, with one service's
+// usage types.
 func CloudWatch(service string, types map[string]Unit) Product {
 	return Product{
 		Service: service, Code: "AmazonCloudWatch", Name: "AmazonCloudWatch",

@@ -9,8 +9,8 @@ package meter
 type Resource struct {
 	Account string
 	Service string // as in ARNs
-	// ID is the id of a resource of EC2, and otherwise the part of the ARN after the account. It is empty for usage of
-	// the account as a whole.
+	// ID is the resource ID for EC2, and otherwise the part of the ARN after the account. It is empty for usage of the
+	// account as a whole.
 	ID string
 }
 
@@ -44,7 +44,7 @@ type Amount struct {
 	At       int64 // Unix seconds
 }
 
-// Record is a row of the inbox. It has at most MaxEntries changes, deltas or counts.
+// Record is a usage report that waits in the ledger's inbox. It has at most MaxEntries changes, deltas or counts.
 type Record struct {
 	At      int64    `msg:"t"` // Unix seconds
 	Changes []Change `msg:"c,omitempty" json:"-"`

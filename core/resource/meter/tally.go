@@ -15,7 +15,7 @@ import (
 const (
 	// MaxDelivery is how many records a Tally delivers at once.
 	MaxDelivery = 16
-	// maxResources limits the memory of a Tally. Further counts go to their accounts as a whole.
+	// maxResources limits the memory of a Tally. Usage of further resources is attributed to the account only.
 	maxResources = 100_000
 	// MaxID is the length of the longest Resource.ID.
 	MaxID = 600
@@ -23,7 +23,7 @@ const (
 
 // Tally counts requests and traffic. It is safe for concurrent use. Add does nothing on a nil *Tally.
 type Tally struct {
-	Store kv.Store // for the time
+	Store kv.Store // used only as a clock
 
 	flushing lock.Mutex
 	waiting  []Record

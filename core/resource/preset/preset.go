@@ -10,7 +10,7 @@ import (
 
 // Values are the presets of one call.
 type Values struct {
-	Tags map[string]string // with reserved keys
+	Tags map[string]string // tags with reserved keys
 	// ID replaces a random id, for resources with neither names nor reserved tags. Secret is the secret access key.
 	ID, Secret string
 }
@@ -20,7 +20,7 @@ type key struct{}
 // With returns the context for a call that creates a resource.
 func With(ctx context.Context, v Values) context.Context { return context.WithValue(ctx, key{}, v) }
 
-// Of returns a copy of the presets. They are zero for the request of a client.
+// Of returns a copy of the presets. They are zero for a client request.
 func Of(ctx context.Context) Values {
 	v, _ := ctx.Value(key{}).(Values)
 	v.Tags = maps.Clone(v.Tags)

@@ -15,8 +15,9 @@ import (
 // readTimeout limits a read of the replica.
 const readTimeout = 30 * time.Second
 
-// ownLimits holds limits that the operator has set. While they fit, byAccount has all of them and never changes.
-// Otherwise byAccount is a cache, with nil for an account without limits of its own.
+// ownLimits holds the per-account limits that the operator has set. If they all fit in the cache, byAccount is complete
+// and immutable. Otherwise partial is set and byAccount is filled on demand, with nil for an account that uses the
+// defaults.
 type ownLimits struct {
 	partial   bool
 	mu        sync.RWMutex // needed only if partial
@@ -108,7 +109,7 @@ func (s *Service) limitsOf(account string) (storedLimits, error) {
 	}
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	for other := range set.byAccount { // a random account gives way
+	for other := range set.byAccount { // evict a random account
 		if len(set.byAccount) < s.cached {
 			break
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Charge adds delta, which may be negative, to what an account uses. b is a batch of the control shard, planned on v.
-// If the usage grows beyond the limit, Charge returns [Service.Exceeded]. It also gives b the condition that the limit
+// Charge adds delta, which may be negative, to an account's usage. b is a batch of the control shard, planned on v. If
+// the usage grows beyond the limit, Charge returns [Service.Exceeded]. It also gives b the condition that the limit
 // holds, so that concurrent commits cannot exceed the limit together.
 //
 // The limit of a quota from [Common] is enforced only after its first [Service.Recount].
@@ -47,7 +47,8 @@ func (s *Service) Charge(v kv.View, b *kv.Batch, account string, name Name, delt
 	return nil
 }
 
-// readCounter returns the counter of an account, or false if the counters of the quota were never corrected.
+// readCounter returns an account's usage counter. valid is false for a quota from [Common] that has never been
+// recounted.
 func readCounter(v kv.View, account string, name Name) (used int64, valid bool, err error) {
 	if name.spec.Counter == "" {
 		if _, err := v.Get(recountRow(name)); errors.Is(err, kv.ErrNotFound) {

@@ -5,7 +5,8 @@
 //
 //   - [Service.Charge] keeps the usage in a counter of the control shard, in the commit that changes the counted rows.
 //   - [Service.Reserve] is for usage that no single commit can check, such as the bytes of buckets in several shards.
-//   - A service that knows the usage itself compares it with [Service.Limit], and shows it by [Service.AddMeter].
+//   - A service that knows the usage itself compares it with [Service.Limit], and reports it through
+//     [Service.AddMeter].
 //
 // # Guarantees
 //
@@ -14,7 +15,7 @@
 //   - Only growth is refused. A lower quota removes nothing, and never blocks a deletion.
 //   - A counter of a quota from [Common] is enforced only after [Service.Recount] has corrected it.
 //   - Limit takes no lock, allocates nothing and does not read the metadata store, while at most Config.Cached accounts
-//     have limits of their own. A start reads no more than those. Beyond that number, the limits of an account are read
+//     have limits of their own. Startup loads at most that many. Beyond that number, the limits of an account are read
 //     from the node's replica at their first use, and cached.
 //
 // # Rows

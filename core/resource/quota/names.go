@@ -16,11 +16,12 @@ type Name struct{ spec *Spec }
 
 // Spec describes a quota. docs/reference/quotas.md describes each quota to operators.
 type Spec struct {
-	Name    string // is stored; ends in "bytes" if the quota counts bytes
+	Name    string // persisted; ends in "bytes" if the quota counts bytes
 	Default int64
 	Reason  errs.Reason // AWS's code for a request beyond the limit
 	Message string      // AWS's message with %d for the limit; "" gives a message that names the quota
-	// Counter is the key of the row that counts the usage, with * for the account. "" gives a key of this package.
+	// Counter is the key of the row that counts the usage, with * for the account. If it is empty, Define picks a key
+	// under DefinedPrefix.
 	Counter string
 }
 
@@ -58,7 +59,7 @@ var (
 	ExportTasks      = common("export-tasks", 20, "ResourceCountLimitExceeded")
 	SnapshotCopies   = common("snapshot-copies", 20, "ResourceLimitExceeded")
 	MetricSeries     = common("metric-series", 10_000, "LimitExceeded") // counts custom metrics
-	MetricBytes      = common("metric-bytes", 10<<30, "LimitExceeded")  // likewise
+	MetricBytes      = common("metric-bytes", 10<<30, "LimitExceeded")  // counts the bytes of custom metrics
 
 	// RetentionDays is the longest lock in compliance mode. See [Service.CheckRetention].
 	RetentionDays = common("retention-days", Unlimited, "QuotaExceeded")
@@ -133,5 +134,5 @@ func (l Limits) Validate() error {
 	return nil
 }
 
-// isOfS3 reports whether the quota is one of the first two, which have short names in the metadata store.
+// isOfS3 reports whether n is Objects or Bytes, which have short names in the metadata store.
 func (n Name) isOfS3() bool { return n == Objects || n == Bytes }

@@ -14,7 +14,7 @@ import (
 // Meter returns how much of a quota an account uses in one service.
 type Meter func(ctx context.Context, account string) (int64, error)
 
-// AddMeter adds usage that [Service.Charge] does not count to a quota.
+// AddMeter registers a source of a quota's usage that [Service.Charge] does not count.
 func (s *Service) AddMeter(name Name, m Meter) {
 	if s == nil {
 		return
@@ -49,18 +49,18 @@ type usageKey struct {
 // reservations is this node's estimate of one account's usage of one quota. It never undercounts usage that this node
 // has admitted.
 type reservations struct {
-	callers atomic.Int32 // the calls of Reserve that use the reservations now
+	callers atomic.Int32 // number of Reserve calls in progress
 
 	mu   lock.Mutex
-	used int64     // the last sum, plus what was admitted since
+	used int64     // last result of Service.Used, plus growth admitted since
 	open int64     // admitted, but not yet known to be committed or failed
-	at   time.Time // time of the last sum
+	at   time.Time // time of the last Service.Used call
 }
 
-// maxSumAge is the age at which a sum is computed again.
+// maxSumAge is how long a result of [Service.Used] is reused.
 const maxSumAge = 2 * time.Second
 
-// NothingReserved is what [Service.Reserve] returns if there is nothing to do after the commit.
+// NothingReserved is the no-op callback that [Service.Reserve] returns if it has reserved nothing.
 func NothingReserved(committed bool) {}
 
 // Reserve admits growth by n before it is committed, or returns [Service.Exceeded]. The caller must call done with the
@@ -103,8 +103,8 @@ func (s *Service) Reserve(ctx context.Context, account string, name Name, n int6
 	}, nil
 }
 
-// reservationsOf returns the reservations of a quota, and counts the caller. Whenever their number has doubled, it
-// drops those that are idle.
+// reservationsOf returns the entry for key and increments its callers. Whenever the number of entries has doubled, it
+// drops the idle ones.
 func (s *Service) reservationsOf(key usageKey) *reservations {
 	s.mu.Lock()
 	defer s.mu.Unlock()

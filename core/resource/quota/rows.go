@@ -14,7 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The prefixes of rows; see the package comment. The limits have a prefix of S3, which had the first quotas.
+// Row key prefixes; see the package comment. LimitsPrefix starts with "s3." because S3 was the first service with
+// quotas.
 const (
 	RowPrefix     = "quota."
 	LimitsPrefix  = "s3.q"
@@ -51,7 +52,7 @@ func OwnerOfLimits(row, _ []byte) string {
 	return account
 }
 
-// storedLimits is the record of the limits that an account has of its own.
+// storedLimits is the stored form of an account's limit overrides, keyed by fieldOf.
 type storedLimits = map[string]int64
 
 // fieldOf returns the key of a quota in the record of an account's limits.

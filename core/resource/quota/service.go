@@ -25,7 +25,7 @@ const SystemAccount = "000000000000"
 type Config struct {
 	Store    kv.Store
 	Replica  kv.Store     // the node's own copy of Store, which can be read without a quorum; nil means Store
-	Cached   int          // most accounts whose limits are in memory; 0 means 16,384
+	Cached   int          // maximum number of accounts whose limits are cached; 0 means 16,384
 	Defaults Limits       // replace the built-in defaults, for all accounts
 	Logger   *slog.Logger // nil discards the log
 }
@@ -40,7 +40,7 @@ type Service struct {
 	defaults Limits
 	operator atomic.Pointer[operatorDefaults]
 	follower *controlstore.Follower
-	set      atomic.Pointer[ownLimits] // a change replaces them
+	set      atomic.Pointer[ownLimits] // per-account overrides; replaced on every change
 
 	mu           sync.Mutex
 	meters       map[Name][]Meter
@@ -48,7 +48,8 @@ type Service struct {
 	sweepAt      int // number of reservations at which the idle ones are dropped
 }
 
-// Open reads the limits that the operator has set if they are few, and follows their changes until Close is called.
+// Open returns a Service. It preloads the per-account limits if they fit in the cache, and watches them for changes
+// until Close is called.
 func Open(ctx context.Context, c Config) (_ *Service, err error) {
 	if err := c.Defaults.Validate(); err != nil {
 		return nil, err
@@ -83,6 +84,8 @@ func (s *Service) Limit(account string, name Name) int64 {
 	return limit
 }
 
+// limit returns the first of these that is set: the account's override, the default for the operator's account, the
+// configured default, and the built-in default.
 func (s *Service) limit(account string, name Name) (int64, error) {
 	switch {
 	case account == SystemAccount:
@@ -129,8 +132,9 @@ func (s *Service) Exceeded(account string, name Name) error {
 		"The request would exceed the quota '%s' of account %s, which is %d.", name, account, limit)
 }
 
-// CheckRetention returns [Service.Exceeded] if a compliance lock from now until a time is longer than the account's
-// quota. Not even the operator can remove such a lock, so it commits the operator's storage for that long.
+// CheckRetention returns [Service.Exceeded] if a compliance lock that expires at until exceeds the account's
+// [RetentionDays] quota. Not even the operator can remove such a lock, so it commits the operator's storage for that
+// long.
 func (s *Service) CheckRetention(account string, now, until time.Time) error {
 	// Clients compute the date by their own clocks, which signatures allow to be 15 minutes ahead.
 	const day, skew = 24 * 60 * 60, 15 * 60

@@ -11,8 +11,8 @@ import (
 
 // RowsOf returns the keys of the rows that belong to an account, in ascending order. So a row comes after its parent.
 //
-// It seeks to the rows whose keys have the usual form. It reads all rows of a family with an Owner or a Parent, so it
-// is only for the operator's rare commands.
+// It seeks directly to the rows whose keys have the account after the prefix. But it must scan every row of a
+// controlstore.Family with an Owner or a Parent, so use it only for rare operator commands.
 func (d *Declaration) RowsOf(v kv.View, account string) (rows []string, _ error) {
 	bounds := [][]byte{nil}
 	for _, f := range d.Families {
@@ -20,7 +20,7 @@ func (d *Declaration) RowsOf(v kv.View, account string) (rows []string, _ error)
 	}
 	slices.SortFunc(bounds, bytes.Compare)
 	bounds = append(slices.CompactFunc(bounds, bytes.Equal), nil)
-	for n, upper := range bounds[1:] { // the keys between two bounds are of one family
+	for n, upper := range bounds[1:] { // all keys between two adjacent bounds belong to one family
 		f := d.familyOf(bounds[n])
 		if f.Unowned && f.Owner == nil && f.Parent == nil {
 			continue

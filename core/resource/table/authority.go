@@ -24,7 +24,7 @@ type Authority struct {
 	ActsLater bool `json:"-"`
 }
 
-// ActsLater returns the authority of stored work, or nil unless the work is active.
+// ActsLater returns the Authority for stored background work, or nil if active is false.
 func ActsLater(active bool, resource, effect string) []Authority {
 	if !active {
 		return nil
@@ -32,7 +32,7 @@ func ActsLater(active bool, resource, effect string) []Authority {
 	return []Authority{{Resource: resource, Effect: effect, ActsLater: true}}
 }
 
-// GrantsAccess returns the authority of a grant, or nil unless the grant is active.
+// GrantsAccess returns the Authority for an access grant, or nil if active is false.
 func GrantsAccess(active bool, resource, effect string) []Authority {
 	if !active {
 		return nil

@@ -19,7 +19,7 @@ type Declaration struct {
 	Prefixes []string // the key of each row begins with one of them
 	// Families describes which account the rows belong to, if the account does not follow the prefix in their keys.
 	Families []controlstore.Family
-	Hosts    share.Rules // no compute-only host gets a row without a rule
+	Hosts    share.Rules // selects the rows that are replicated to compute-only hosts
 	Sealed   []SealedRows
 	Quotas   quota.Names
 	Tagged   []Tagged
@@ -33,22 +33,22 @@ type Declaration struct {
 // SealedRows describes rows that contain secrets which are sealed with the master key.
 type SealedRows struct {
 	Prefix string
-	// Rewrite decodes a row, calls visit for each sealed secret in it, and returns the row with what visit has left
-	// there. It may return nil if it has not called visit.
+	// Rewrite decodes a row, calls visit for each sealed secret in it, and returns the row with any changes that visit
+	// has made. It may return nil if it has not called visit.
 	Rewrite func(row, value []byte, visit func(context string, sealed *[]byte)) ([]byte, error)
-	// Guard, if not empty, is a row without a value whose revision the package's own changes depend on, instead of the
-	// revisions of the rows that they write.
+	// Guard optionally names an empty row that serves as an optimistic lock: the package conditions its commits on that
+	// row's revision instead of on the rows that they write.
 	Guard string
 }
 
 // Tagged lists resources that can have tags.
 type Tagged struct {
-	Service string // in their ARNs
-	// Each calls found with the part of the ARN after the account, and the tags, of each resource of an account.
+	Service string // service name in the resources' ARNs
+	// Each calls found for each of an account's resources, with its tags and the part of its ARN after the account.
 	Each func(ctx context.Context, v kv.View, account string, found func(resource string, tags tags.Set)) error
 }
 
-// Join returns the declaration of all rows of some declarations.
+// Join merges several declarations into one.
 func Join(parts ...Declaration) (all Declaration) {
 	for _, d := range parts {
 		all.Prefixes = append(all.Prefixes, d.Prefixes...)

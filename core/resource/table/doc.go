@@ -32,5 +32,5 @@
 //
 // # Out of scope
 //
-// Any service, and authorization.
+// The package knows no individual service, and does no authorization.
 package table

@@ -10,17 +10,19 @@ import (
 
 const accountLength = 12
 
-// Billed returns the declaration of products.
+// Billed returns a declaration of the products that appear on bills.
 func Billed(products ...meter.Product) Declaration { return Declaration{Products: products} }
 
-// OnePerRecord is the Usage of a table whose records each count once for a usage type.
+// OnePerRecord returns a Table.Usage function that bills each record as one unit of usageType.
 func OnePerRecord[T any](usageType string) func(*T) []meter.Level {
 	return func(*T) []meter.Level { return meter.One(usageType) }
 }
 
-// OnlyCounts is the Usage of a table whose resources hold nothing, but get counts of a meter.Tally.
+// OnlyCounts is the Table.Usage function for resources that are billed only for the requests or traffic that a
+// meter.Tally counts.
 func OnlyCounts[T any](*T) []meter.Level { return nil }
 
+// readUsage implements meter.Meter.Read. It attributes a record's usage to the first of its resources.
 func (t *Table[T]) readUsage(name string, value []byte) (r meter.Reading, _ error) {
 	record, err := t.Decode(value)
 	if err != nil {

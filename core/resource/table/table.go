@@ -34,7 +34,7 @@ type Table[T any] struct {
 	// Service and Resources are for records that contain their tags. Resources calls found as [Tagged] describes.
 	Service   string
 	Resources func(record *T, found func(resource string, tags tags.Set))
-	// Usage returns the levels of the first of the record's Resources, for the bill. [Billed] declares their types.
+	// Usage returns the billable usage of the record's first resource. [Billed] declares the usage types.
 	Usage func(*T) []meter.Level
 	// Authority returns the work that a record schedules or the access that it grants. NoAuthority declares that no
 	// record does either.
@@ -84,7 +84,7 @@ func (t *Table[T]) decodeWithTags(r Reader, account, name string, value []byte) 
 // row returns a row, which has the revision 0 if it does not exist.
 func (t *Table[T]) row(r Reader, account, name string) (kv.Value, error) {
 	key := t.Key(account, name)
-	if len(key) > kv.MaxKeyLen { // from a client
+	if len(key) > kv.MaxKeyLen { // an overlong name from a client
 		return kv.Value{}, nil
 	}
 	value, err := r.Get(key)
@@ -110,7 +110,7 @@ func (t *Table[T]) Get(r Reader, account, name string) (*T, error) {
 	return record, err
 }
 
-// Load is like Get, and makes the commit depend on the row staying as it is, or absent.
+// Load is like Get, and also conditions the commit on the row remaining unchanged or absent.
 func (t *Table[T]) Load(tx Tx, name string) (*T, error) {
 	record, revision, err := t.Read(tx.View, tx.Account, name)
 	if key := t.Key(tx.Account, name); len(key) <= kv.MaxKeyLen {
@@ -119,7 +119,8 @@ func (t *Table[T]) Load(tx Tx, name string) (*T, error) {
 	return record, err
 }
 
-// exists makes the commit depend on a row, and reports whether the row exists after the changes so far.
+// exists reports whether a row exists, taking the transaction's earlier writes into account. It conditions the commit
+// on the row's revision.
 func (t *Table[T]) exists(tx Tx, name string) (bool, error) {
 	value, err := t.row(tx.View, tx.Account, name)
 	if err != nil {
@@ -194,7 +195,7 @@ func (t *Table[T]) Delete(tx Tx, name string) error {
 	return nil
 }
 
-// supersede removes those of a batch's first n operations whose keys the later operations have. A commit may change a
+// supersede drops each of the first n operations in b whose key a later operation also writes. A commit may change a
 // key only once.
 func supersede(b *kv.Batch, n int) {
 	later := b.Ops[n:]
@@ -206,7 +207,7 @@ func supersede(b *kv.Batch, n int) {
 // Range selects records of an account by their names. The zero value selects all.
 type Range struct {
 	Prefix string
-	From   string // the least name
+	From   string // inclusive lower bound on the name
 	After  string // if set, list only names that sort after it
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Tx is an attempt at a commit for one account. Reads see the view, and not what the batch holds. Other packages may
-// add their own changes to the batch, so that one commit spans services.
+// Tx is one attempt at an optimistic transaction for an account. Reads see View, and not the pending writes in Batch.
+// Other packages may add their own changes to the batch, so that one commit spans services.
 type Tx struct {
 	View    kv.View
 	Batch   *kv.Batch
@@ -25,7 +25,7 @@ func (tx Tx) Charge(name quota.Name, delta int64) error {
 	return tx.Quotas.Charge(tx.View, tx.Batch, tx.Account, name, delta)
 }
 
-// Store is where tables are. With nil Quotas, the defaults of the quotas apply.
+// Store runs transactions on tables. If Quotas is nil, the default quotas apply.
 type Store struct {
 	KV     kv.Store
 	Quotas *quota.Service

@@ -10,14 +10,14 @@ import (
 // hides another.
 type Conditions = map[string][]string
 
-// OfRequest returns the condition keys for the tags that a request gives.
+// OfRequest returns the condition keys for the tags in a request.
 func OfRequest(given []Tag) Conditions {
 	keys := Conditions{}
 	AddRequest(keys, given...)
 	return keys
 }
 
-// AddRequest adds aws:RequestTag and aws:TagKeys for the tags that a request gives.
+// AddRequest adds aws:RequestTag and aws:TagKeys for the tags in a request.
 func AddRequest(keys Conditions, given ...Tag) {
 	for _, t := range given {
 		add(keys, "aws:requesttag/"+strings.ToLower(t.Key), t.Value)
@@ -25,7 +25,8 @@ func AddRequest(keys Conditions, given ...Tag) {
 	}
 }
 
-// AddResource adds aws:ResourceTag for the tags that a resource has, and ResourceTag of some services, such as "ssm".
+// AddResource adds the aws:ResourceTag keys for a resource's tags, and the same keys for each of services, such as
+// ssm:ResourceTag.
 func AddResource(keys Conditions, have []Tag, services ...string) {
 	for _, service := range append(services, "aws") {
 		for _, t := range have {

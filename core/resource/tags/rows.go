@@ -115,7 +115,7 @@ func Decode(data []byte) (Set, error) {
 	return s, nil
 }
 
-// SetReserved adds to a batch the change of a tag that the server gives. An empty value removes the tag.
+// SetReserved adds to b a change to a reserved tag, which only the server can set. An empty value removes the tag.
 func SetReserved(v kv.View, b *kv.Batch, account, id string, t Tag) error {
 	s, revision, err := read(v, account, id)
 	s = s.without(t.Key, nil)

@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Rules say how a service refuses tags. They are for services whose records hold their tags as a map, and whose API
-// models limit the lengths.
+// Rules holds a service's errors for invalid tags. It is for services that store tags as a map in their records, and
+// whose API models already limit key and value lengths.
 type Rules struct {
 	Duplicate Refusal // a request has a key twice
 	Reserved  Refusal // a key begins with aws:
@@ -26,7 +26,7 @@ func (r Refusal) of(key string) error {
 	return errs.New(errs.Invalid, r.Reason, "%s", strings.ReplaceAll(r.Message, "{key}", errs.Clip(key)))
 }
 
-// Add returns the tags of a resource after those of a request are added. It does not change have.
+// Add validates the tags in given and returns them merged with the existing tags in have. It does not modify have.
 func (r *Rules) Add(have map[string]string, given []Tag) (map[string]string, error) {
 	all := make(map[string]string, len(have)+len(given))
 	for _, t := range given {

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Owner is a package that keeps resources of some kinds.
+// Owner is implemented by each package that stores taggable EC2 resources.
 type Owner interface {
 	// TagRow returns a row that exists as long as the resource does. mine is false if the id is of a kind that this
 	// owner does not keep. If the kind is the owner's, but the account has no such resource, the error is an *errs.E

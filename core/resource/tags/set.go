@@ -68,10 +68,10 @@ func check(t Tag) error {
 	return nil
 }
 
-// IsReserved reports whether only the server can give and remove the tags with a key.
+// IsReserved reports whether key begins with aws:, in any case. Only the server can set and remove such tags.
 func IsReserved(key string) bool { return len(key) >= 4 && strings.EqualFold(key[:4], "aws:") }
 
-// WithReserved returns s with tags that the server gives, whose keys begin with aws:. They do not count against MaxTags
+// WithReserved returns s plus the given reserved tags, whose keys begin with aws:. They do not count against MaxTags
 // and cannot be removed. It may change s.
 func (s Set) WithReserved(list []Tag) Set {
 	for _, t := range list {

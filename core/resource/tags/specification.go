@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Specification holds the tags that a request gives to the resources of one type that it creates.
+// Specification is EC2's TagSpecification: the tags for the resources of one type that a request creates.
 type Specification struct {
 	ResourceType string
 	Tags         []Tag

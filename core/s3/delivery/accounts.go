@@ -63,8 +63,8 @@ func (t *Target) keyOf(account, key string) (string, error) {
 // alone reports whether account is the only one that may use the target.
 func (t *Target) alone(account string) bool { return len(t.Accounts) == 1 && t.Accounts[0] == account }
 
-// plainFrom returns the account whose replicas keep the keys of the originals. It stays the same as long as the
-// target's URL and bucket do.
+// plainFrom returns the account whose replica keys get no account ID prefix, or "", given all stored targets. The
+// account stays the same as long as the target's URL and bucket do.
 func (t *Target) plainFrom(all []Target) string {
 	for i := range all {
 		if old := &all[i]; old.Name == t.Name && old.URL == t.URL && old.Bucket == t.Bucket && old.plain != "" {

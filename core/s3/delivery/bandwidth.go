@@ -13,7 +13,7 @@ const (
 	burstBytes   = 32 << 10
 )
 
-// limit returns a body that shares the bandwidth of a target with the other uploads of this node.
+// limit rate-limits body. All of this node's uploads to the target share its bandwidth.
 func (r *Replicator) limit(ctx context.Context, target string, bandwidth int64, body io.Reader) io.Reader {
 	if bandwidth == 0 {
 		return body

@@ -52,7 +52,8 @@ func (c *ColdBuckets) Named(ctx context.Context, target string) (cold.Bucket, er
 	return c.Of(t)
 }
 
-// Of returns the bucket of a target. No tenant may be able to write there by replication.
+// Of returns the bucket of a target. The target must be restricted to the operator's account, so that tenants cannot
+// replicate into it.
 func (c *ColdBuckets) Of(t Target) (cold.Bucket, error) {
 	if t.Kind != S3 || !t.alone(c.targets.operator) {
 		return nil, errors.New("a remote tier must be an s3 target that only the operator's account can use")
@@ -195,7 +196,7 @@ func (b *coldBucket) SetLock(ctx context.Context, o cold.Object, l cold.Lock) er
 	if l.Until != 0 {
 		err := b.client.PutObjectRetention(ctx, b.name, o.Key, minio.PutObjectRetentionOptions{
 			VersionID: o.Version, Mode: &mode, RetainUntilDate: new(time.Unix(l.Until, 0).UTC()),
-			GovernanceBypass: true, // the version's own retention may have been shortened, or have got another mode
+			GovernanceBypass: true, // the source version's retention may have been shortened or changed mode
 		})
 		if err != nil {
 			return err

@@ -23,14 +23,14 @@ func (p Peer) Send(
 	ctx context.Context, account string, o *replication.Offer, body io.Reader,
 ) (*replication.Receipt, error) {
 	r, err := offers().Call(ctx, p.Service, account, o, body)
-	// Invalid without a reason comes from the link, which has not received the whole offer.
+	// errs.Invalid without a reason means that the inter-region link did not receive the whole request.
 	if errors.Is(err, region.ErrUnavailable) || errs.KindOf(err) == errs.Invalid && errs.ReasonOf(err) == "" {
 		err = &errs.E{Kind: errs.Unavailable, Msg: "The paired region is unavailable.", Err: err}
 	}
 	return r, err
 }
 
-// DeliverTo passes replication offers from the paired region to w.
+// DeliverTo passes replication requests (offers) from the paired region to w.
 func (p Peer) DeliverTo(w *replication.Worker) {
 	offers().Handle(p.Service, func(
 		ctx context.Context, account string, o *replication.Offer, body io.Reader,

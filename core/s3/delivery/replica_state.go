@@ -22,7 +22,8 @@ func (r *Replicator) StatReplica(ctx context.Context, v replication.RemoteVersio
 	switch status := minio.ToErrorResponse(err).StatusCode; {
 	case info.IsDeleteMarker:
 		return &replication.RemoteState{Marker: true}, nil
-	case status == http.StatusNotFound, status == http.StatusBadRequest && v.ID != "": // an ID of a previous server
+	case status == http.StatusNotFound, status == http.StatusBadRequest && v.ID != "":
+		// 400 means that another server issued the version ID.
 		return nil, nil
 	case err != nil:
 		return nil, refusal(err)
@@ -33,7 +34,8 @@ func (r *Replicator) StatReplica(ctx context.Context, v replication.RemoteVersio
 		Compliance: info.Metadata.Get("X-Amz-Object-Lock-Mode") == string(minio.Compliance),
 		Hold:       info.Metadata.Get("X-Amz-Object-Lock-Legal-Hold") == string(minio.LegalHoldEnabled),
 	}}
-	s.Lock.Until, _ = time.Parse(time.RFC3339, info.Metadata.Get("X-Amz-Object-Lock-Retain-Until-Date")) // or none
+	// Zero if absent.
+	s.Lock.Until, _ = time.Parse(time.RFC3339, info.Metadata.Get("X-Amz-Object-Lock-Retain-Until-Date"))
 	if info.UserTagCount > 0 {
 		set, err := at.client.GetObjectTagging(ctx, at.bucket, at.key, minio.GetObjectTaggingOptions{VersionID: v.ID})
 		if err != nil {
@@ -75,11 +77,12 @@ func (r *Replicator) LockReplica(ctx context.Context, v replication.RemoteVersio
 	mode, until := retentionOf(l)
 	return refusal(at.client.PutObjectRetention(ctx, at.bucket, at.key, minio.PutObjectRetentionOptions{
 		VersionID: v.ID, Mode: &mode, RetainUntilDate: &until,
-		GovernanceBypass: inForce && l.Compliance && !have.Lock.Compliance, // S3 wants it for any change of the mode
+		// S3 requires the bypass for any mode change.
+		GovernanceBypass: inForce && l.Compliance && !have.Lock.Compliance,
 	}))
 }
 
-// retentionOf rounds the date up, because the client sends whole seconds.
+// retentionOf returns a lock's retention mode and date. It rounds the date up, because the client sends whole seconds.
 func retentionOf(l replication.Lock) (minio.RetentionMode, time.Time) {
 	until := l.Until.Add(time.Second - 1).Truncate(time.Second)
 	if l.Compliance {

@@ -64,8 +64,8 @@ type location struct {
 	bandwidth   int64
 }
 
-// mark returns the status that keeps the target from replicating a replica back. Amazon takes no status from clients,
-// and replicates to no other server.
+// mark returns the status that keeps the target from replicating a replica back. It returns "" for Amazon S3, which
+// accepts no status from clients and replicates to no other server.
 func (at location) mark() minio.ReplicationStatus {
 	if s3utils.IsAmazonEndpoint(*at.client.EndpointURL()) {
 		return ""
@@ -103,7 +103,7 @@ func (r *Replicator) location(ctx context.Context, to replication.RemoteBucket, 
 	return location{c, bucket, key, t.Bandwidth}, err
 }
 
-// partSize is the least size of a part of a replica whose original has no parts, but is too large for one request.
+// partSize is the minimum part size for replicating a single-part object that is too large for one request.
 const partSize = 64 << 20
 
 // abortTime is the timeout for aborting a failed multipart upload.
@@ -158,7 +158,8 @@ func putOptions(o *replication.Replica) (_ minio.PutObjectOptions, err error) {
 		if !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
 			return options, fmt.Errorf("%w: the metadata has a character that HTTP forbids", replication.ErrRefused)
 		}
-		options.UserMetadata["x-amz-meta-"+name] = value // without the prefix, the client sends x-amz-acl as it is
+		// Without the prefix, a name like x-amz-acl would become a real header.
+		options.UserMetadata["x-amz-meta-"+name] = value
 	}
 	if o.Lock.Hold {
 		options.LegalHold = minio.LegalHoldEnabled

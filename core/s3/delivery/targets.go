@@ -44,7 +44,7 @@ type Target struct {
 	Bandwidth int64      // S3: replication bytes per second per node; 0 is unlimited
 	Created   time.Time
 
-	plain string // account whose replicas have the keys of the originals; see keyOf
+	plain string // account whose replica keys get no account ID prefix; see keyOf
 }
 
 // Limits of targets.
@@ -86,7 +86,7 @@ type row struct {
 	Created   time.Time
 }
 
-// RowPrefix begins the rows of targets.
+// RowPrefix is the key prefix of target rows.
 const RowPrefix = ctlTarget
 
 // Rows of the control shard.

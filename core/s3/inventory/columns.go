@@ -23,7 +23,7 @@ type column struct {
 	value          func(*entry) any
 }
 
-// The first columns are in every report, and those up to versionColumns in the reports of all versions.
+// Every report has the first keyColumns columns. Reports that list all object versions have the first versionColumns.
 const keyColumns, versionColumns = 2, 5
 
 // allColumns returns the columns in Amazon's order.
@@ -112,11 +112,12 @@ func columnsOf(c *bucketconfig.Inventory) (chosen []column) {
 	return chosen
 }
 
-// fillRow sets the values of an entry, with nil for those that it lacks. It returns about how many bytes they have.
+// fillRow stores an entry's column values in values, with nil for missing ones. It returns their approximate size in
+// bytes.
 func fillRow(values []any, columns []column, e *entry) (size int) {
 	for i, c := range columns {
 		v := c.value(e)
-		// Only the reports of all versions have delete markers.
+		// Most columns are empty for delete markers, which appear only in reports that list all versions.
 		applies := !e.DeleteMarker || i < versionColumns ||
 			c.field == "LastModifiedDate" || c.field == "ReplicationStatus" || c.field == "ObjectOwner"
 		if t, isTime := v.(time.Time); !applies || v == "" || isTime && t.IsZero() {
@@ -128,7 +129,7 @@ func fillRow(values []any, columns []column, e *entry) (size int) {
 	return size
 }
 
-// maxDestinationPrefix leaves a key enough bytes for the rest of its name.
+// maxDestinationPrefix limits the destination prefix, to leave room for the rest of a report's object key.
 const maxDestinationPrefix = 800
 
 // Check returns an error for a configuration that fits S3's schema, but whose reports cannot be written.

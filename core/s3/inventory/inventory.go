@@ -24,13 +24,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Service writes the reports and tells their state. It is safe for concurrent use.
+// Service writes the reports and tracks their status. It is safe for concurrent use.
 type Service struct {
 	Store   kv.Store
 	Objects *object.Service
 	Region  string
 	Tally   *meter.Tally // may be nil
-	// FileBytes is the size of the values, before compression, after which a data file ends. 0 means 32 MiB.
+	// FileBytes is the uncompressed size at which a report starts a new data file. 0 means 32 MiB.
 	FileBytes int
 }
 
@@ -44,7 +44,7 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 				add(n)
 			}
 		}
-		for _, row := range commit.Deletes { // so that the key does not wait any longer
+		for _, row := range commit.Deletes { // so that the controller stops scheduling a deleted configuration
 			if n, ok := object.InventoryOfRow(row); ok {
 				add(n)
 			}
@@ -64,7 +64,8 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 	}).Run)
 }
 
-// reconcile waits after a failure that only the tenant can end, the longer the more work the attempt has wasted.
+// reconcile runs one step of a report. After a failure that only the tenant can fix, it backs off in proportion to the
+// time that the attempt took.
 func (s *Service) reconcile(ctx context.Context, n object.InventoryName) (controller.Result, error) {
 	if controller.Suspended(ctx, controller.AccountOf(ctx), n.Work()) {
 		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil

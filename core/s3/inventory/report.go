@@ -24,12 +24,13 @@ const (
 	bucketARN        = "arn:aws:s3:::"
 	cannedACL        = "bucket-owner-full-control"
 
-	pagesPerFile = 1000    // ends a step that finds mostly delete markers
+	pagesPerFile = 1000    // bounds a step that finds mostly delete markers
 	maxFiles     = 100_000 // per report; a manifest must fit into memory
 
 	// dataMemory covers a data file of 32 MiB, the buffers of its format, and a page of entries.
 	dataMemory = 128 << 20
-	// A file takes manifestEntry bytes in the manifests besides its directory, and there are about manifestCopies.
+	// For estimating memory: each data file adds manifestEntry bytes plus its directory name to the manifests, which
+	// are held in about manifestCopies copies.
 	manifestEntry, manifestCopies = 200, 8
 )
 
@@ -58,7 +59,7 @@ type dataFile struct {
 	MD5  string `json:"MD5checksum"`
 }
 
-// advance performs the next step of a report. It changes the state, and after a success also the batch.
+// advance performs the next step of a report. It updates r.state and, if it succeeds, adds its row changes to batch.
 func (r *report) advance(ctx context.Context, batch *kv.Batch) error {
 	if err := Check(r.config.Inventory); err != nil { // earlier versions stored any configuration
 		return err
@@ -72,6 +73,7 @@ func (r *report) advance(ctx context.Context, batch *kv.Batch) error {
 	return r.writeData(ctx, batch)
 }
 
+// writeData scans the next range of the source bucket, writes it as one data file, and records the file in batch.
 func (r *report) writeData(ctx context.Context, batch *kv.Batch) error {
 	columns := columnsOf(r.config.Inventory)
 	f := formatOf(r.config.Destination.Format, columns)
@@ -109,7 +111,7 @@ func (r *report) writeData(ctx context.Context, batch *kv.Batch) error {
 	return nil
 }
 
-// writeManifests writes the same objects however often it is repeated.
+// writeManifests completes a report by writing symlink.txt, manifest.json and manifest.checksum. It is idempotent.
 func (r *report) writeManifests(ctx context.Context, batch *kv.Batch) error {
 	escaped, _ := json.Marshal(r.key("")) // a string cannot fail
 	if err := controller.Reserve(ctx, int(r.Files)*(len(escaped)+manifestEntry)*manifestCopies); err != nil {
@@ -139,7 +141,8 @@ func (r *report) writeManifests(ctx context.Context, batch *kv.Batch) error {
 	for _, o := range []struct{ name, contentType, text string }{
 		{"hive/dt=" + r.Started.Format("2006-01-02-15-04") + "/symlink.txt", "text/plain", strings.Join(links, "\n")},
 		{directory + "manifest.json", "application/json", string(text)},
-		{directory + "manifest.checksum", "text/plain", fmt.Sprintf("%x\n", md5.Sum(text))}, // readers wait for it
+		// Written last, because readers wait for it.
+		{directory + "manifest.checksum", "text/plain", fmt.Sprintf("%x\n", md5.Sum(text))},
 	} {
 		if err := r.put(ctx, r.key(o.name), o.contentType, []byte(o.text)); err != nil {
 			return err

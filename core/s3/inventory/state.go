@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Status describes how far the reports of a configuration have come since it was put.
+// Status describes the progress of an inventory configuration's reports since it was stored.
 type Status struct {
 	ID       string    `json:"id,omitempty"`
 	Last     time.Time `json:"last,omitzero"`      // when the last complete report began
@@ -21,8 +21,8 @@ type Status struct {
 	Failure  string    `json:"failure,omitempty"`  // failure of the last attempt
 }
 
-// state is the row whose key is the StatePrefix of a configuration. The rows of the data files of the unfinished report
-// have their number behind that prefix. All are JSON.
+// state is a report's checkpoint, stored under its configuration's StatePrefix. Each data file of the unfinished report
+// has a row whose key is that prefix plus the file number. All values are JSON.
 type state struct {
 	Status
 	Position object.InventoryPosition `json:"position,omitzero"`
@@ -71,7 +71,7 @@ func (s *Service) scan(ctx context.Context, lower, upper []byte, found func(key,
 	})
 }
 
-// each finds the configurations among the rows with a prefix.
+// each calls found for every inventory configuration whose row key begins with prefix.
 func (s *Service) each(ctx context.Context, prefix []byte, found func(object.InventoryName)) error {
 	return s.scan(ctx, prefix, keys.PrefixEnd(prefix), func(key, _ []byte) error {
 		if n, ok := object.InventoryOfRow(key); ok {

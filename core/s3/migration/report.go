@@ -1,8 +1,8 @@
 // Package migration stores the state of migrations from other systems: their reports, and which buckets they have
 // created.
 //
-// The rows are in the control shard, so every node shows the same. The package does not know sources, and does not
-// authorize: only the operator may reach a [Store].
+// The rows are in the control shard, so every node reports the same state. The package knows nothing about the source
+// systems, and does not authorize: only the operator may reach a [Store].
 package migration
 
 import "time"
@@ -31,8 +31,8 @@ type Report struct {
 	Updated time.Time `json:"updated"`
 
 	Progress Progress `json:"progress"`
-	// Counts holds what is in the target, by a plural noun such as "buckets". Names that begin with "bytes" count
-	// bytes.
+	// Counts holds the number of items in the target, keyed by a plural noun such as "buckets". Names that begin with
+	// "bytes" count bytes.
 	Counts map[string]int64 `json:"counts"`
 	// Work counts this run's completed work, such as "versions copied".
 	Work map[string]int64 `json:"work"`

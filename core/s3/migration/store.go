@@ -15,20 +15,21 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The rows have JSON. Their keys name no account, so they count for no budget.
+// Row key prefixes. The values are JSON. The keys name no account, so the rows are not charged to any account's
+// metadata budget.
 const (
 	rowReport = "migration.r/" // id -> Report
 	rowClaim  = "migration.b/" // bucket/id -> claimRecord
 )
 
 const (
-	// MaxStoredFindings is the number of findings that a server keeps of a report.
+	// MaxStoredFindings is the maximum number of findings that the server stores per report.
 	MaxStoredFindings = 500
 	// ReportInterval is the time between two reports of a running migration.
 	ReportInterval = 2 * time.Second
 
 	maxReports = 20
-	silence    = 15 * ReportInterval // after which a running migration counts as interrupted
+	silence    = 15 * ReportInterval // a migration that reports nothing for this long counts as interrupted
 	// creationTime is the time after a claim within which the migration creates the bucket.
 	creationTime = 5 * time.Minute
 )
@@ -103,7 +104,7 @@ type Claim struct {
 	Migration string `json:"migration"` // Report.ID
 	Bucket    string `json:"bucket"`
 	Account   string `json:"account"`
-	Overwrite bool   `json:"overwrite"` // accept a bucket of the account that the migration has not made
+	Overwrite bool   `json:"overwrite"` // accept an existing bucket of the account that this migration did not create
 	DryRun    bool   `json:"dryRun"`
 	// Settings replaces ClaimResult.Settings, unless it is nil.
 	Settings map[string]uint64 `json:"settings"`

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// meterAccounts reports each account's bucket usage to the quota service.
+// meterAccounts registers S3's per-account usage meters with the quota service.
 func (s *QuotaService) meterAccounts() {
 	s.accounts.AddMeter(quota.Objects, func(ctx context.Context, account string) (int64, error) {
 		sum, err := s.AccountUsage(ctx, account)

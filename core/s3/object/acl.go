@@ -117,7 +117,8 @@ func (in *ACLInput) IsZero() bool { return in.Canned == "" && !in.Given }
 // of images.
 const awsExec = "6aa5a366c34c1cbe25dc49211496e913e0351eb0e8c37aa3477e40942ec6b97c"
 
-// cloudFrontLogs is the canonical ID by which CloudFront delivers logs. Nobody here has it, so a grant opens nothing.
+// cloudFrontLogs is the canonical ID by which CloudFront delivers logs. No Aureole account has it, so a grant to it has
+// no effect.
 const cloudFrontLogs = "c4c1ede66af53448b93c283ce9448c4ba468c9432aa01d700d3878632f77d2d0"
 
 // grantList is the grants of an access control list, in the order they were given. Nil stands for the default ACL,

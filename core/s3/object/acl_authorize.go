@@ -170,7 +170,7 @@ func (az *authorizer) uploadFor(
 	return u, az.allowUpload(ctx, who, action, b, key, u)
 }
 
-// allowUpload is the check of uploadFor, for an upload that was already read.
+// allowUpload performs uploadFor's access check on an upload that was already read.
 func (az *authorizer) allowUpload(
 	ctx context.Context, who *iam.Principal, action string, b *bucket, key string, u *upload,
 ) error {

@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// maxCopiedInline is how many bytes of payloads the commit of a copy may contain. Further payloads are written to
-// blobs.
+// maxCopiedInline limits the annotation payload bytes that a copy stores inline in its commit. Further payloads are
+// written to blobs.
 const maxCopiedInline = 8 << 20
 
 // namedAnnotation is an annotation with its name.
@@ -106,7 +106,7 @@ func (c *annotationCopies) drop(ctx context.Context) {
 	c.bodies.dropBlobs(ctx, refs)
 }
 
-// end removes the writes of the payloads from the pending set, once their rows are committed or never will be.
+// end releases the write leases on the payloads, once their rows are committed or never will be.
 func (c *annotationCopies) end() {
 	for _, a := range c.list {
 		c.bodies.leases.ReleaseWrite(a.ID)

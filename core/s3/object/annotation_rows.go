@@ -12,10 +12,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The annotations of a version are rows below its key and the ID of their set. Each annotation has a row with its name
-// and what a listing shows. A payload that is not tiny has a second row, which holds it or lists its blobs. The row of
-// the version has the number of its annotations and is rewritten with every change to them. So a transaction that
-// changes or deletes the version sees all of its annotations, or fails because the version's row has changed.
+// The annotations of a version are rows keyed by the object key and an annotation set ID. Each annotation has a row
+// with its name and the fields that listings return. A payload that is not tiny has a second row, which holds it or
+// lists its blobs. The row of the version has the number of its annotations and is rewritten with every change to them.
+// So a transaction that changes or deletes the version sees all of its annotations, or fails because the version's row
+// has changed.
 
 // annotation is the record of an annotation. It has the form of a version's record; its version ID is the salt of the
 // encrypted payload.
@@ -30,7 +31,8 @@ func newAnnotation() *annotation {
 	return &annotation{record: record{Version: v}}
 }
 
-// usage returns the bytes that the annotation counts for. One of an older version keeps counting as it was charged.
+// usage returns the bytes that the annotation is charged for. Annotations that an older release wrote were charged
+// without AnnotationOverhead, and stay that way.
 func (a *annotation) usage() int64 {
 	if a.Is(rows.FlagOverhead) {
 		return a.Size + AnnotationOverhead

@@ -321,6 +321,7 @@ func (r *textReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// valid reports whether b continues a valid UTF-8 stream. It keeps an incomplete final character for the next call.
 func (r *textReader) valid(b []byte) bool {
 	for r.n > 0 && len(b) > 0 {
 		r.tail[r.n] = b[0]

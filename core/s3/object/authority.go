@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/keys"
 )
 
-// These prefixes, followed by a bucket name, identify the bucket's background jobs during a recovery.
+// These prefixes, followed by a bucket name, identify the bucket's background jobs during compromise recovery.
 const (
 	lifecycleWork    = "s3:lifecycle/"
 	notificationWork = "s3:notifications/"

@@ -104,13 +104,14 @@ type accessRequest struct {
 	context       map[string][]string // condition keys that only the operation knows
 	weakens       bool                // see iam.Request.Weakens
 
-	// The version of the key whose access control list or tags the decision depends on.
+	// readVersion is set if the decision depends on an object version's ACL or tags. versionChanged is set if two
+	// lookups found different versions.
 	readVersion, versionChanged bool
-	observedVersion             rows.VersionID // zero if there was none
+	observedVersion             rows.VersionID // the version that was read; zero if none existed
 	forUser                     *accessRequest // the same request, with the condition keys for the policies of the user
 }
 
-// find returns the version that an access request is about.
+// find returns the object version that the request refers to, and records it for appliesTo.
 func (q *accessRequest) find(ctx context.Context, ix *index, b *bucket) (found, error) {
 	f, err := ix.find(ctx, b, q.key, q.version)
 	var id rows.VersionID
@@ -313,6 +314,7 @@ func (az *authorizer) authorizeObject(
 		On(q.key)
 }
 
+// authorizeAccess is like authorizeBucketFor, and also records in q which version the decision depends on.
 func (az *authorizer) authorizeAccess(
 	ctx context.Context, who *iam.Principal, name string, q *accessRequest,
 ) (*bucket, error) {

@@ -112,7 +112,7 @@ type blobBody struct {
 	bodies *bodyStore
 	ctx    context.Context
 	reader bloblease.Read
-	cold   rows.VersionID // see rows.Version
+	cold   rows.VersionID // ID of the copy in a remote tier; zero if the data is local
 	closed bool
 	left   int64 // bytes that remain to be returned
 
@@ -134,8 +134,8 @@ const readAhead = 64 << 10
 
 var readBuffers = sync.Pool{New: func() any { return new([readAhead]byte) }}
 
-// begin reads and verifies the first block. So an error in it is reported before the response begins. Damage in later
-// blocks can only cut the response short.
+// begin reads and verifies the first block. So an error in it is reported before the response begins. Corruption in
+// later blocks can only cut the response short.
 func (b *blobBody) begin() error {
 	if err := b.advance(); err != nil {
 		return err

@@ -42,7 +42,7 @@ type bucketCache struct {
 	added atomic.Uint64 // counts insertions into m
 }
 
-// maxCachedBuckets is after how many new entries the cache is emptied.
+// maxCachedBuckets is the number of insertions after which the cache is cleared.
 const maxCachedBuckets = 64 << 10
 
 func (c *bucketCache) get(name string) *bucket {

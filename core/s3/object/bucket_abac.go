@@ -39,7 +39,7 @@ func (s *BucketService) SetABAC(ctx context.Context, who iam.Principal, bucket s
 }
 
 // withoutABAC returns an error if ABAC is enabled for the bucket. Otherwise it adds the condition to the batch that
-// this does not change before the commit. Changes of the bucket's tags that ABAC forbids need it.
+// this does not change before the commit. It guards PutBucketTagging and DeleteBucketTagging, which ABAC forbids.
 func (s *BucketService) withoutABAC(ctx context.Context, b *bucket, removal bool, batch *kv.Batch) error {
 	now, _, err := s.catalog.readBucketByName(ctx, b.Name)
 	if err != nil {

@@ -114,7 +114,7 @@ type bucketConfigs struct {
 	docs      map[BucketConfig][]byte
 	policy    *policy.Document
 	named     map[string]string // ids of the users and roles that the policy names
-	denials   *policy.Document  // the statements of policy that apply even where it can allow nothing
+	denials   *policy.Document  // the Deny statements of policy, for requests that it cannot allow
 	public    bool              // the policy grants something to everyone
 	tags      bool              // the policy has conditions on tags of existing objects
 	cors      []bucketconfig.CORSRule
@@ -130,7 +130,7 @@ type bucketConfigs struct {
 	replicate *replication.StoredConfig
 	abac      bool // policies see the bucket's tags
 
-	measured bool // the bucket has a configuration of request metrics
+	measured bool // the bucket has a request metrics configuration
 }
 
 // parse parses a document and adds it.
@@ -235,7 +235,7 @@ func readConfigs(view kv.View, name string, id rows.BucketID) (*bucketConfigs, e
 // noSettings is shared by all buckets without settings.
 var noSettings bucketConfigs
 
-// BucketConfig returns a document of a bucket.
+// BucketConfig returns a bucket's configuration document of kind k.
 func (s *ConfigService) BucketConfig(
 	ctx context.Context, who iam.Principal, bucket string, k BucketConfig,
 ) ([]byte, error) {
@@ -256,7 +256,7 @@ func (s *ConfigService) BucketConfig(
 	return b.settings.docs[k], nil
 }
 
-// readConfig returns a document of a bucket, parsed. The caller may modify it.
+// readConfig returns a bucket's configuration document of kind k, parsed. The caller may modify it.
 func readConfig[T any](
 	ctx context.Context, s *ConfigService, who iam.Principal, bucket string, k BucketConfig,
 	parse func([]byte) (T, error),
@@ -282,7 +282,7 @@ func (s *ConfigService) putJSON(ctx context.Context, who iam.Principal, bucket s
 	return s.PutBucketConfig(ctx, who, bucket, k, data)
 }
 
-// PutBucketConfig adds or replaces a document of a bucket.
+// PutBucketConfig adds or replaces a bucket's configuration document of kind k.
 func (s *ConfigService) PutBucketConfig(
 	ctx context.Context, who iam.Principal, bucket string, k BucketConfig, data []byte,
 ) error {
@@ -311,7 +311,7 @@ func (s *ConfigService) putBucketConfig(
 	return s.catalog.writeBucketConfig(ctx, b, k, data, nil)
 }
 
-// DeleteBucketConfig deletes a document of a bucket. It succeeds if there is none.
+// DeleteBucketConfig deletes a bucket's configuration document of kind k. It succeeds if there is none.
 func (s *ConfigService) DeleteBucketConfig(
 	ctx context.Context, who iam.Principal, bucket string, k BucketConfig,
 ) error {

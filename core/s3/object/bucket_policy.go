@@ -84,7 +84,7 @@ func (s *ConfigService) putPolicy(ctx context.Context, b *bucket, data []byte, i
 	if err != nil {
 		return err
 	}
-	data = slices.Concat(data, []byte{0}, ids) // no document has a NUL
+	data = slices.Concat(data, []byte{0}, ids) // NUL is a safe separator: no policy contains one
 	return s.catalog.writeBucketConfig(ctx, b, ConfigPolicy, data, func(st *bucketConfigs) error {
 		if ifUnchanged && !bytes.Equal(st.docs[ConfigPolicy], b.settings.docs[ConfigPolicy]) {
 			return errPolicyChanged

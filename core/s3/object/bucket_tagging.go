@@ -49,7 +49,7 @@ func (s *BucketService) setBucketTags(
 	if err != nil {
 		return err
 	}
-	// The tags of a stack stay. A client may send them back as it has read them.
+	// Reserved tags, such as CloudFormation's, are preserved. A client may send them back unchanged.
 	system := slices.DeleteFunc(slices.Clone(b.Tags), func(t tagging.Tag) bool { return !isSystemTag(t) })
 	tags = slices.DeleteFunc(slices.Clone(tags), func(t tagging.Tag) bool { return slices.Contains(system, t) })
 	if err := checkTags(s.dialect, tags, tagging.MaxOfBucket); err != nil {

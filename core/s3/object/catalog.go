@@ -30,8 +30,8 @@ type catalog struct {
 	filters sync.Map // name -> *parsedFilters
 }
 
-// maxAccountViews limits the listings of one account's buckets that use a database at a time. A listing can keep a
-// connection for a thousand queries, and a node has 32 connections for Views by default.
+// maxAccountViews limits the concurrent listings per account when the object index is in an external database. A
+// listing can keep a connection for a thousand queries, and a node has 32 connections for Views by default.
 const maxAccountViews = 8
 
 // bucket returns the state of a bucket, from the cache or the metadata store.
@@ -42,7 +42,8 @@ func (ct *catalog) bucket(ctx context.Context, name string) (*bucket, error) {
 	return ct.loadBucket(ctx, name)
 }
 
-// named returns a bucket of which only the record and the settings are valid. It does not depend on an index shard.
+// named looks up a bucket without reading an index shard. Only the bucket record and the settings in the result are
+// valid.
 func (ct *catalog) named(ctx context.Context, name string) (*bucket, error) {
 	if b := ct.cache.get(name); b != nil {
 		return b, nil
@@ -72,7 +73,7 @@ func (ct *catalog) loadBucket(ctx context.Context, name string) (*bucket, error)
 	return b, nil
 }
 
-// readBucketByName reads all data that the control shard has of a bucket, in one snapshot.
+// readBucketByName reads a bucket's record and settings from one snapshot of the control shard.
 func (ct *catalog) readBucketByName(ctx context.Context, name string) (*bucket, revisions, error) {
 	var rev revisions
 	view, err := ct.kv.View(ctx, kv.Control)
@@ -347,7 +348,7 @@ func (ct *catalog) commitToBucket(
 }
 
 // update commits a change to the rows of b in the control shard, and removes b from the cache. After a conflict it
-// calls plan again. Errors have no operation yet; the caller names it.
+// calls plan again. The caller must set the operation name on errors.
 func (ct *catalog) update(ctx context.Context, b *bucket, plan func(*kv.Batch) error) error {
 	defer ct.cache.drop(b.Name)
 	return controlstore.Update(ctx, ct.kv, "", func(batch *kv.Batch) error { return failed("", b.Name, plan(batch)) })

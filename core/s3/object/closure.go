@@ -30,7 +30,7 @@ func (ct *catalog) paused(ctx context.Context, q outbox.Queue) bool {
 	if !pauses.Any() && len(pauses.SuspendedWork()) == 0 {
 		return false
 	}
-	b, _ := ct.bucketByID(ctx, q.Bucket) // the work meets the same error, and reports it
+	b, _ := ct.bucketByID(ctx, q.Bucket) // the delivery hits the same error and reports it
 	work := notificationWork
 	if q.Kind == outbox.Replicate {
 		work = replicationWork
@@ -44,12 +44,12 @@ func (s *Service) AccountHooks() closure.Hooks {
 }
 
 const (
-	rowsPerPage    = 1000 // number of rows that one snapshot reads of a bucket whose account is deleted
+	rowsPerPage    = 1000 // rows read per snapshot when an account's buckets are scanned for deletion
 	removalWorkers = 16   // keys that are deleted at once, so that their commits share writes to the disk
 )
 
-// eachPage calls visit for the rows of a family of versions or uploads, and flush after each page, until flush returns
-// false. visit runs under the rules of kv.Read.
+// eachPage calls visit for each of b's rows in a key family (current versions, noncurrent versions or uploads), and
+// flush after each page, until flush returns false. visit runs under the rules of kv.Read.
 func (s *Service) eachPage(
 	ctx context.Context, b *bucket, family byte, visit func(key string, id rows.VersionID, value []byte) error,
 	flush func() (bool, error),
@@ -61,7 +61,7 @@ func (s *Service) eachPage(
 			ok := it.First()
 			for n := 0; ok && n < rowsPerPage && err == nil; n, ok = n+1, it.Next() {
 				key := string(it.Key()[len(rows.ObjectKey(b.ID, "")):])
-				var id rows.VersionID // as the key of the row has it
+				var id rows.VersionID // from the row key; zero for current versions
 				if family != rows.FamObject {
 					_, key, id, _, err = rows.DecodeKeyed(it.Key())
 				}
@@ -106,7 +106,7 @@ func (l ObjectLock) bindsOperator(now kv.Time) bool {
 	return l.Hold == HoldOn || l.Retention.Mode == LockCompliance && l.Retention.active(now)
 }
 
-// findLocks adds the versions that not even the operator may delete.
+// findLocks adds to the inventory the versions in b that not even the operator may delete.
 func (s *Service) findLocks(ctx context.Context, b *bucket, to *closure.Inventory) error {
 	now, more := kv.TimeOf(s.kv), true
 	visit := func(key string, _ rows.VersionID, value []byte) error {
@@ -183,8 +183,8 @@ func (s *Service) removeBucket(ctx context.Context, account, name string) error 
 	return cmp.Or(err, closure.ErrLocked)
 }
 
-// removeVersions deletes the unlocked versions of a bucket, without notifications and without replicating that. It
-// reports whether locked versions are left.
+// removeVersions deletes the unlocked versions of a bucket, without sending notifications or replicating the deletions.
+// It reports whether locked versions are left.
 func (s *Service) removeVersions(ctx context.Context, b *bucket) (kept bool, _ error) {
 	now := kv.TimeOf(s.kv)
 	// Noncurrent versions come first, so that only a locked one can become current.
@@ -224,7 +224,8 @@ func (s *Service) removeVersion(ctx context.Context, b *bucket, key string, id r
 // removal deletes one version or upload.
 type removal = func() error
 
-// removeRows runs the removals that plan returns for the rows of a family, several at a time. nil keeps a row.
+// removeRows runs the removals that plan returns for the rows of a family, several at a time. plan returns nil to keep
+// a row.
 func (s *Service) removeRows(
 	ctx context.Context, b *bucket, family byte,
 	plan func(key string, id rows.VersionID, value []byte) (removal, error),

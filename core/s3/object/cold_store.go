@@ -82,7 +82,8 @@ func (s coldStore) Version(ctx context.Context, n cold.Name) (*cold.Version, err
 	return v, nil
 }
 
-// bodyMove implements the functions of a cold.Version.
+// bodyMove moves one version's data between local storage and a remote tier. It implements the callbacks of a
+// cold.Version.
 type bodyMove struct {
 	writer *writer
 	b      *bucket
@@ -101,6 +102,8 @@ func (m *bodyMove) open(ctx context.Context, ref blobref.Ref) io.ReadCloser {
 	return body
 }
 
+// switchTo points the version at the remote copy with the ID body. The conditions and operations of with join the same
+// commit.
 func (m *bodyMove) switchTo(ctx context.Context, body rows.VersionID, with *kv.Batch) error {
 	return m.replaceBody(ctx, func(tx *keyTx, r *record) {
 		r.Cold = body
@@ -108,7 +111,8 @@ func (m *bodyMove) switchTo(ctx context.Context, body rows.VersionID, with *kv.B
 	})
 }
 
-// recall writes new blobs, because the previous ones may still be queued for garbage collection.
+// recall copies the version's data back from the remote tier. It writes new blobs, because the previous ones may still
+// be queued for garbage collection.
 func (m *bodyMove) recall(ctx context.Context) error {
 	wr, r := m.writer, m.before
 	wr.leases.AcquireWrite(r.ID)
@@ -132,7 +136,8 @@ func (m *bodyMove) recall(ctx context.Context) error {
 	return err
 }
 
-// replaceBody releases the data of the version, and calls set for the new one, in one commit.
+// replaceBody releases the version's current data and calls set to attach the new data, in one commit. It returns
+// cold.ErrChanged if the version's data or lock has changed since it was read.
 func (m *bodyMove) replaceBody(ctx context.Context, set func(*keyTx, *record)) error {
 	attempts := 0
 	return m.writer.change(ctx, m.b, m.key, func(tx *keyTx) error {
@@ -163,9 +168,9 @@ func (m *bodyMove) replaceBody(ctx context.Context, set func(*keyTx, *record)) e
 	})
 }
 
-// releaseBlobs frees a version's locally stored data without deleting the version. The version keeps its list of blobs.
+// releaseBlobs frees a version's data without deleting the version. The version keeps its list of blobs.
 func (tx *keyTx) releaseBlobs(r *record, refs []blobref.Ref) {
-	// A deletion of the version in this millisecond must not overwrite the entry.
+	// Subtract a millisecond, so that deleting the version right now cannot overwrite this garbage collection entry.
 	entry := rows.GarbageKey(tx.now.Steady.Add(tx.writer.grace-time.Millisecond), r.ID)
 	switch {
 	case !r.Cold.IsZero():
@@ -179,7 +184,8 @@ func (tx *keyTx) releaseBlobs(r *record, refs []blobref.Ref) {
 	r.Cold, r.Shared = rows.VersionID{}, ""
 }
 
-// releaseCold is releaseVersion's step for tiered data. The blobs that the version lists may still be those of a copy.
+// releaseCold frees the data of a version in a remote tier, for releaseVersion. It leaves the blobs that the version
+// lists alone, because a copy of the object may still use them.
 func (tx *keyTx) releaseCold(r *record) {
 	tx.writer.bodies.cold.Release(&tx.batch, r.Cold, r.ID)
 	if r.Is(rows.FlagManifest) {

@@ -41,17 +41,18 @@ type Config struct {
 	Keys   *kms.Service   // KMS; if nil, only SSE-C is available
 	Quotas *quota.Service // the quotas of accounts; if nil, only buckets have quotas
 
-	Closures *closure.Set // the accounts whose buckets serve nobody; may be nil
+	Closures *closure.Set // closed accounts, whose buckets deny all access; may be nil
 	Cold     cold.Access  // needed once a storage class is mapped to a remote tier
 
-	// default encryption of buckets without a default encryption: EncryptNone or EncryptS3
+	// DefaultEncryption applies to buckets that configure none. It is EncryptNone or EncryptS3.
 	DefaultEncryption EncryptionMethod
 
 	// EmbeddedShards is the number of shards of Store that can be used before ExternalIndex reports true; 0 means all.
 	EmbeddedShards int
 	ExternalIndex  func() bool
 
-	// larger objects are written to blobs; 0 is DefaultInlineLimit, negative writes all to blobs
+	// InlineLimit is the size of the largest object that is kept in the metadata store instead of in blobs. 0 means
+	// DefaultInlineLimit, and a negative value disables inlining.
 	InlineLimit int
 	BlobSize    int64 // maximum size of a blob of a larger object; 0 is DefaultBlobSize
 	MaxUploads  int   // number of objects that may be written to blobs at once; 0 is DefaultMaxUploads
@@ -61,7 +62,7 @@ type Config struct {
 	MinPartSize int64            // minimum size of every part but the last; 0 is MinPartSize, the S3 limit
 	Workers     bool             // run the background work: lifecycle rules and the outbox
 	Publisher   notify.Publisher // sends notifications; if nil, there are no targets for them
-	// writes replicas to other stores; if nil, only buckets of this store can be destinations
+	// Replicator writes replicas to external S3 endpoints. If it is nil, those cannot be replication destinations.
 	Replicator   replication.Replicator
 	Peer         replication.Peer // the link to the paired region; may be nil
 	LifecycleDay time.Duration    // length of a day for lifecycle rules; 0 is 24 hours

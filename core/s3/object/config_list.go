@@ -24,7 +24,7 @@ const (
 	NamedMetrics   ConfigList = 3
 	NamedTiering   ConfigList = 4
 
-	inventoryState ConfigList = 5 // no configuration; see InventoryName.StatePrefix
+	inventoryState ConfigList = 5 // report progress, not a configuration; see InventoryName.StatePrefix
 )
 
 // Limits of named configurations, from the Amazon S3 API reference.

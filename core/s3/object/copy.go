@@ -75,7 +75,7 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 	headers, meta := in.Headers, in.Metadata
 	if !in.ReplaceMetadata {
 		headers, meta = src.f.Detail.Headers, metadataOf(&src.f.Detail)
-		// is not copied, since it belongs to a key and not to the content
+		// The website redirect is not copied, because it belongs to the key and not to the content.
 		headers.WebsiteRedirect = in.Headers.WebsiteRedirect
 	}
 	setMetadata(&rec.Detail, headers, meta, tags)

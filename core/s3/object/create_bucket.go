@@ -37,13 +37,13 @@ type BucketService struct {
 	grace       time.Duration
 	maxBuckets  int
 	ownership   Ownership // ownership of new buckets
-	blockPublic bool      // in new buckets
+	blockPublic bool      // block public access for new buckets
 	nameLocks   stripes   // serialize the creation and deletion of buckets with the same name on this node
 }
 
 // CreateBucket creates a bucket. If another account owns the name, the error is BucketExists. If the caller's account
-// does, the error is BucketOwned, except in the region us-east-1, where the existing bucket is returned. Dialects may
-// differ in this.
+// does, the error is BucketOwned, except in the region us-east-1, where the existing bucket is returned. A
+// compat.Dialect can change this behavior.
 func (s *BucketService) CreateBucket(ctx context.Context, who iam.Principal, in CreateBucketInput) (Bucket, error) {
 	b, err := s.createBucket(ctx, &who, in)
 	if err != nil {
@@ -179,6 +179,8 @@ func (s *BucketService) initialConfigs(
 // do not name.
 const firstRegion = "us-east-1"
 
+// recreate handles CreateBucket for a bucket that the caller already owns. In firstRegion it resets the ACL and
+// succeeds. Otherwise it returns owned, the BucketAlreadyOwnedByYou error, unless the dialect selects recreateSame.
 func (s *BucketService) recreate(ctx context.Context, in *CreateBucketInput, owned error) (Bucket, error) {
 	same := s.dialect.RecreateComparesACL
 	if !same && (s.region != firstRegion || len(in.Tags) > 0) {
@@ -256,9 +258,9 @@ func (s *BucketService) nameFree(ctx context.Context, who *iam.Principal, name s
 		On(name)
 }
 
-// commitNewBucket creates a bucket in three commits: the intent, the bucket state in the bucket's own shard, and the
-// name. The bucket exists only after the last one. After a failure the earlier commits are undone, here or when the
-// server starts again.
+// commitNewBucket creates a bucket in three commits: an intent record for crash recovery, the bucket state in the
+// bucket's own shard, and the name. The bucket exists only after the last one. After a failure the earlier commits are
+// undone, here or when the server starts again.
 func (s *BucketService) commitNewBucket(
 	ctx context.Context, name string, rec rows.Bucket, state *rows.BucketState, docs map[BucketConfig][]byte,
 ) error {
@@ -316,6 +318,8 @@ func (s *BucketService) makeBucketState(ctx context.Context, id rows.BucketID, p
 	return err
 }
 
+// nameBucket makes the final commit of a bucket's creation: it writes the name and the initial settings, and deletes
+// the intent.
 func (s *BucketService) nameBucket(
 	ctx context.Context, name string, intent kv.Index, rec *rows.Bucket, docs map[BucketConfig][]byte,
 ) error {

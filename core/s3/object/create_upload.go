@@ -47,7 +47,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 		return nil, errs.New(errs.Denied, iam.AccessDenied,
 			"Anonymous users cannot initiate multipart uploads.  Please authenticate.").On(in.Key)
 	}
-	if len(in.Tags) > 0 { // the request may be one of EC2, whose condition keys lack the tags
+	if len(in.Tags) > 0 { // requests made through EC2 lack the tags' condition keys, so pass them here
 		if err := s.access.allowValues(ctx, who, b, in.Key, requestTags(in.Tags), actPutObjectTagging); err != nil {
 			return nil, err
 		}
@@ -82,13 +82,14 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 		return nil, err
 	}
 	env.keep(&u.Detail)
-	// The commit is not conditioned on this: later changes count as concurrent with the upload.
+	// Record whether the key exists, for a conditional CompleteMultipartUpload. The commit is not conditioned on this
+	// read: later changes count as concurrent with the upload.
 	tx := keyTx{writer: s.writer, ctx: ctx, b: b, key: in.Key, row: rows.ObjectKey(b.ID, in.Key)}
 	if err := tx.readCurrent(); err != nil {
 		return nil, err
 	}
 	u.KeyExisted = tx.cur != nil && !tx.cur.Is(rows.FlagMarker)
-	if tx.cur != nil { // the version may be from a node whose clock is ahead, and must not look like a later change
+	if tx.cur != nil { // sort the upload after the current version, even if that came from a node whose clock is ahead
 		u.id = rows.NewVersionID(kv.TimeOf(s.kv).Latest, tx.cur.ID)
 	}
 	done, err := s.quotas.accounts.Reserve(ctx, b.Owner.AccountID, quota.Uploads, 1)

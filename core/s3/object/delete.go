@@ -26,7 +26,7 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 		action = actDeleteObjectVersion
 	}
 	q := accessRequest{action: action, key: in.Key, version: in.VersionID}
-	if in.Conditions.IfMatch != "" { // in DeleteObjects, each key has its own
+	if in.Conditions.IfMatch != "" { // in DeleteObjects, each key has its own If-Match value
 		q.context = map[string][]string{"s3:if-match": {in.Conditions.IfMatch}}
 	}
 	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, q)

@@ -34,8 +34,8 @@ func (s *BucketService) deleteBucket(ctx context.Context, who *iam.Principal, na
 	return s.deleteIfEmpty(ctx, b)
 }
 
-// deleteIfEmpty deletes a bucket without authorizing. The caller holds the lock of the name, and has resumed its
-// intent.
+// deleteIfEmpty deletes a bucket without authorizing. The caller must hold the lock for the bucket name, and must have
+// called resumeIntent.
 func (s *BucketService) deleteIfEmpty(ctx context.Context, b *bucket) error {
 	name := b.Name
 	if err := s.checkEmpty(ctx, b); err != nil {
@@ -80,6 +80,8 @@ func checkEmptyIn(view kv.View, b *bucket) error {
 	return nil
 }
 
+// writeDeleteIntent stores an intent record, which lets resumeIntent complete or undo the deletion after a crash. It
+// returns the stored row.
 func (s *BucketService) writeDeleteIntent(ctx context.Context, name string, id rows.BucketID) (kv.Value, error) {
 	v, err := s.kv.Get(ctx, kv.Control, rows.NameKey(name))
 	if errors.Is(err, kv.ErrNotFound) {
@@ -114,7 +116,7 @@ func (s *BucketService) writeDeleteIntent(ctx context.Context, name string, id r
 // so the bucket is really empty.
 func (s *BucketService) removeBucketState(ctx context.Context, b *bucket, intent kv.Index) error {
 	for {
-		// In this order: resolveIntent rewrites the intent and then the state.
+		// Read the state before checking the intent, because resolveIntent rewrites them in the opposite order.
 		state, err := s.kv.Get(ctx, b.shards.Home(), b.stateRow)
 		if err == nil || errors.Is(err, kv.ErrNotFound) {
 			err = s.checkIntent(ctx, b.Name, intent)

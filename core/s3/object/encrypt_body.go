@@ -133,7 +133,7 @@ func (r *encryptReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// next encrypts the next block into space. The error is the one to return after that block.
+// next encrypts the next block into buf. The error is the one to return after that block.
 func (r *encryptReader) next(buf []byte) ([]byte, error) {
 	n := 0
 	if r.isAhead {

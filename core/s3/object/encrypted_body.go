@@ -17,13 +17,13 @@ const sealedRead = 4
 
 var encryptedBlockBuffers = sync.Pool{New: func() any { return new([sealedRead * rows.EncryptedBlock]byte) }}
 
-// encryptedBody decrypts encrypted object data in blobs, or a range of it. It reads one stream after the other, and of
-// each one only the blocks that it needs. It must not be used by several goroutines at once.
+// encryptedBody decrypts encrypted object data in blobs, or a range of it. It reads only the blocks that it needs from
+// each part, which is a separately encrypted stream. It must not be used by several goroutines at once.
 type encryptedBody struct {
 	bodies *bodyStore
 	ctx    context.Context
 	reader bloblease.Read
-	cold   rows.VersionID // see rows.Version
+	cold   rows.VersionID // ID of the copy in a remote tier; zero if the data is local
 	key    kms.DataKey
 	layers int
 	closed bool

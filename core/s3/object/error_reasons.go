@@ -26,7 +26,7 @@ const (
 	EntityTooSmall      errs.Reason = "EntityTooSmall"
 	EntityTooLarge      errs.Reason = "EntityTooLarge"
 	MetadataTooLarge    errs.Reason = "MetadataTooLarge"
-	BadRequest          errs.Reason = "BadRequest" // a wrong way to change tags
+	BadRequest          errs.Reason = "BadRequest" // for example, PutBucketTagging while ABAC is enabled
 	BadDigest           errs.Reason = "BadDigest"  // Content-MD5 or a checksum does not match the body
 	IncompleteBody      errs.Reason = "IncompleteBody"
 	PreconditionFailed  errs.Reason = "PreconditionFailed"

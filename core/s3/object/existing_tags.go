@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// withoutExistingTags are the actions that lack the key s3:ExistingObjectTag. Source: S3 User Guide, "Tagging and
-// access control policies".
+// withoutExistingTags are the actions that do not support the condition key s3:ExistingObjectTag. Source: S3 User
+// Guide, "Tagging and access control policies".
 var withoutExistingTags = [...]string{actPutObject, actDeleteObject, actDeleteObjectVersion}
 
 // ReliesOnAbsentTags reports whether a statement makes writes or deletes conditional on the tags of the existing

@@ -126,8 +126,8 @@ func (s *UploadService) readPart(
 	return res, err
 }
 
-// partOfObject returns a part of the object that an upload became. If there is no such object any more, it returns the
-// error absence.
+// partOfObject returns a part of the object that a completed upload created. If that object no longer exists, it
+// returns the error passed as absence.
 func (s *UploadService) partOfObject(
 	ctx context.Context, who *iam.Principal, b *bucket, in *GetPartInput, absence error,
 ) (*uploadedPart, error) {

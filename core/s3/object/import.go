@@ -19,8 +19,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ImportService writes the versions of another store with their IDs, times and ETags. It is for the operator, and does
-// not authorize. Imports cause no notifications and no replication.
+// ImportService writes object versions migrated from another system, preserving their IDs, times and ETags. It is for
+// the operator, and does not authorize. Imports cause no notifications and no replication.
 type ImportService struct{ writer *writer }
 
 const (
@@ -50,9 +50,10 @@ type VersionName struct {
 type ImportInput struct {
 	VersionName
 	rows.Stamp
-	Account   string       `json:"account"` // must own the bucket, whose name may pass to another account
-	Action    ImportAction `json:"action"`
-	Overwrite bool         `json:"overwrite,omitzero"` // replace a version that is not from Stamp.Source
+	Account string       `json:"account"` // must own the bucket, whose name may pass to another account
+	Action  ImportAction `json:"action"`
+	// Replace a version even if it was not imported from Stamp.Source.
+	Overwrite bool `json:"overwrite,omitzero"`
 
 	// Order is the position among the versions of the key, as a Unix time in nanoseconds. Modified cannot be the
 	// position: several versions may have one time, and a multipart upload has the time of its start.
@@ -60,12 +61,13 @@ type ImportInput struct {
 	Modified time.Time `json:"modified,omitzero"`
 	Marker   bool      `json:"marker,omitzero"`
 
-	Size       int64            `json:"size,omitzero"`
-	Parts      []ImportPart     `json:"parts,omitzero"`
-	ETag       string           `json:"etag,omitzero"`       // without quotes; "" is computed
-	OpaqueETag bool             `json:"opaqueETag,omitzero"` // the object data need not match ETag
-	Checksum   checksum.Value   `json:"checksum,omitzero"`
-	Encryption EncryptionMethod `json:"encryption,omitzero"` // with the default key; EncryptNone is the bucket's method
+	Size       int64          `json:"size,omitzero"`
+	Parts      []ImportPart   `json:"parts,omitzero"`
+	ETag       string         `json:"etag,omitzero"`       // without quotes; computed if empty
+	OpaqueETag bool           `json:"opaqueETag,omitzero"` // the object data need not match ETag
+	Checksum   checksum.Value `json:"checksum,omitzero"`
+	// Uses the default key; EncryptNone selects the bucket's method.
+	Encryption EncryptionMethod `json:"encryption,omitzero"`
 
 	StorageClass string        `json:"storageClass,omitzero"`
 	Headers      Headers       `json:"headers,omitzero"`
@@ -80,7 +82,7 @@ type ImportPart struct {
 	Size   int64 `json:"size"`
 }
 
-// Validate returns an error of the kind Invalid if no bucket could have the name.
+// Validate returns an error of the kind Invalid if the key or the version ID is malformed.
 func (n VersionName) Validate() error {
 	if n.ID == "" || len(n.ID) > maxImportedID || !plainText(n.ID) {
 		return invalidArgument("A version ID must have 1 to %d letters, digits or characters of +-./:=_~",
@@ -143,7 +145,7 @@ func (in *ImportInput) checkHeaders() error {
 	values := h.ContentType + h.CacheControl + h.ContentDisposition + h.ContentEncoding + h.ContentLanguage +
 		h.Expires + h.WebsiteRedirect
 	size, valid := len(values), httpguts.ValidHeaderFieldValue(values)
-	for _, m := range in.UserMetadata { // responses encode the values
+	for _, m := range in.UserMetadata { // only the names need checking, because responses encode the values
 		size, valid = size+len(m.Name)+len(m.Value), valid && httpguts.ValidHeaderFieldName(m.Name)
 	}
 	if !valid || size > maxImportedHeaders {

@@ -193,7 +193,8 @@ func (tx *keyTx) imported(in *ImportInput) (old *record, err error) {
 	return old, nil
 }
 
-// describe sets what can change without the object data. Not even the operator can weaken a compliance retention.
+// describe copies the mutable attributes from in to r: lock, headers, metadata, tags and storage class. Not even the
+// operator can weaken a compliance retention.
 func (tx *keyTx) describe(r *record, in *ImportInput) (err error) {
 	if in.Lock != (ObjectLock{}) && !tx.b.Lock.Enabled {
 		return lockMissing()
@@ -233,8 +234,8 @@ func (tx *keyTx) changeImported(in *ImportInput) error {
 	return err
 }
 
-// insert adds r at the position of its ID, and deletes old unless old is nil. The row of the current version is always
-// written, because other transactions rely on its revision to notice a new noncurrent version.
+// insert adds r to the key's versions in version ID order, and deletes old unless old is nil. The row of the current
+// version is always written, because other transactions rely on its revision to notice a new noncurrent version.
 func (tx *keyTx) insert(r, old *record) error {
 	var null rows.VersionID
 	switch {

@@ -31,7 +31,7 @@ func (ix *index) find(ctx context.Context, b *bucket, key, version string) (foun
 	var want rows.VersionID
 	if version != "" && version != rows.NullVersion {
 		own, ok := rows.ParseVersionID(version)
-		if ok { // most versions need no lookup of an alias
+		if ok { // only imported versions need an alias lookup
 			if f, err := ix.findID(ctx, b, key, version, own); errs.KindOf(err) != errs.NotFound {
 				return f, err
 			}
@@ -46,7 +46,7 @@ func (ix *index) find(ctx context.Context, b *bucket, key, version string) (foun
 	return ix.findID(ctx, b, key, version, want)
 }
 
-// resolve returns the ID in the rows for a version ID of a client; zero for "" and for the null version. An imported
+// resolve maps a client's version ID to the internal one, which is zero for "" and for the null version. An imported
 // version has the ID of its source, which may look like an ID of this server.
 func (ix *index) resolve(ctx context.Context, b *bucket, key, version string) (id rows.VersionID, err error) {
 	if version == "" || version == rows.NullVersion {

@@ -259,8 +259,9 @@ func (bs *bodyStore) writeBlob(
 
 // copyHashed copies size bytes of a body to w, and to h unless it is nil. buf is in use until h.Wait has returned.
 //
-// MD5 takes as long as all the rest. So one half of buf is hashed while this goroutine writes it and fills the other
-// half: by a spare core if there is one, and else together with the data of other uploads.
+// MD5 takes as long as everything else combined, so the copy is double-buffered: one half of buf is hashed while this
+// goroutine writes it and fills the other half. Hashing runs on a spare core if there is one, and is otherwise batched
+// with other uploads.
 func (bs *bodyStore) copyHashed(w io.Writer, body io.Reader, size int64, h *checksum.MultiHasher, buf []byte) error {
 	h.Wait()
 	spareCore, next := false, buf

@@ -21,13 +21,13 @@ type bodyPools struct {
 }
 
 // Buffers between a body and its blobs. A client that sends slowly keeps its buffer for a long time, and there may be
-// thousands of them. So only maxWhole buffers are large; the others have the size of a block of a blob.
+// thousands of them. So only maxLargeBuffers buffers are large; the others have the size of a block of a blob.
 const (
 	copyLen         = 1 << 20 // also the size of the blobs of an object of unknown size
 	mediumLen       = 256 << 10
 	shortLen        = 64 << 10
 	maxLargeBuffers = 64
-	maxShort        = 1024 // number of short blobs of an object of unknown size, after which it gets a large buffer
+	maxShort        = 1024 // small blobs after which an upload of unknown size fails unless it gets a large buffer
 )
 
 var errBusy = &errs.E{Kind: errs.Unavailable, Reason: "SlowDown", Msg: "Please reduce your request rate."}

@@ -10,9 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 )
 
-// allowValues checks that a principal may write an object with some values, as if the headers of its request had named
-// them. conditions are the condition keys of the values, and further are the actions that they need beside
-// s3:PutObject.
+// allowValues checks that a principal may write an object with attributes such as tags or an ACL, as if the request
+// headers had set them. conditions holds the attributes' condition keys, and further lists the actions that they need
+// besides s3:PutObject.
 func (az *authorizer) allowValues(
 	ctx context.Context, who *iam.Principal, b *bucket, key string, conditions map[string][]string, further ...string,
 ) error {
@@ -29,10 +29,12 @@ func (az *authorizer) allowValues(
 	return nil
 }
 
-// mayKeep checks that a principal may give the key of the transaction all that a rename keeps of its source.
+// mayKeep authorizes the attributes that a rename carries over from source, such as tags, ACL and encryption. The
+// principal must be allowed to set them on the destination key.
 func (tx *keyTx) mayKeep(who *iam.Principal, source string, r *record) error {
 	az, ctx, b := tx.writer.access, tx.ctx, tx.b
-	if err := az.allow(ctx, who, actGetObject, b, source); err != nil { // it may have changed since the first check
+	// The source may have changed since the first check.
+	if err := az.allow(ctx, who, actGetObject, b, source); err != nil {
 		return err
 	}
 	conditions := storageConditions(r)
@@ -108,8 +110,8 @@ var grantKeys = [...]string{
 	PermWriteACP: "s3:x-amz-grant-write-acp", PermFullControl: "s3:x-amz-grant-full-control",
 }
 
-// addConditions adds the condition keys of a request that sets the ACL: the name of a canned ACL with the same grants,
-// which it also returns, or else the grants.
+// addConditions adds to c the condition keys for a request that sets this ACL. If the grants match a canned ACL, it
+// adds and returns that ACL's name. Otherwise it adds the individual grants.
 func (l grantList) addConditions(c map[string][]string, owner, bucketOwner Owner) (cannedName string) {
 	for _, name := range [...]string{
 		"public-read", "public-read-write", "authenticated-read", "log-delivery-write", "aws-exec-read",

@@ -14,8 +14,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The kinds of intents. After a crash the creation of a bucket is always undone. A deletion is completed if the bucket
-// state is already deleted, else it is dropped.
+// The kinds of intents. An intent is a row that marks a bucket creation or deletion as in progress, since both take
+// several commits. After a crash the creation of a bucket is always undone. A deletion is completed if the bucket state
+// is already deleted, else it is dropped.
 const (
 	intentCreate = 1
 	intentDelete = 2
@@ -43,7 +44,8 @@ func (s *BucketService) resumeIntents(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// All at once: in a cluster each waits for two seconds, and a stack leaves many.
+	// Resume them concurrently: in a cluster each one waits for two seconds, and a CloudFormation stack can leave many
+	// behind.
 	var resuming sync.WaitGroup
 	failures := make([]error, len(names))
 	for i, name := range names {
@@ -183,7 +185,7 @@ func (s *BucketService) purge(ctx context.Context, id rows.BucketID) error {
 
 func (s *BucketService) purgeShard(ctx context.Context, shard kv.Shard, id rows.BucketID) error {
 	paged := []byte{rows.FamPart}
-	if kv.DatabaseOf(s.kv) != nil { // a database deletes a range row by row, while all commits of the shard wait
+	if kv.DatabaseOf(s.kv) != nil { // an external database deletes a range row by row, which blocks the shard's commits
 		paged = append(paged, rows.FamUpload, rows.FamEpoch, rows.FamDone, rows.FamAlias)
 	}
 	for len(paged) > 0 {
@@ -206,7 +208,8 @@ func (s *BucketService) purgeShard(ctx context.Context, shard kv.Shard, id rows.
 	return err
 }
 
-// purgePage deletes the given rows of a family, and enqueues the blobs of parts for garbage collection.
+// purgePage deletes up to 1,000 of a bucket's rows in one key family, and enqueues the blobs of parts for garbage
+// collection.
 func (s *BucketService) purgePage(
 	ctx context.Context, shard kv.Shard, id rows.BucketID, family byte,
 ) (more bool, err error) {

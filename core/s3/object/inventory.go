@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// InventoryName identifies a configuration of S3 Inventory.
+// InventoryName identifies an S3 Inventory configuration.
 type InventoryName struct{ Bucket, ID string }
 
 // InventoryOfRow returns the configuration that a row of the control shard holds, if it holds one.
@@ -21,13 +21,13 @@ func InventoryOfRow(row []byte) (_ InventoryName, ok bool) {
 // Row returns the key of the configuration in the control shard.
 func (n InventoryName) Row() []byte { return configEntryKey(n.Bucket, NamedInventory, n.ID) }
 
-// StatePrefix begins the rows that package inventory keeps about the configuration. They are deleted when the
-// configuration is replaced or deleted.
+// StatePrefix returns the key prefix of the rows that package inventory keeps about the configuration. They are deleted
+// when the configuration is replaced or deleted.
 func (n InventoryName) StatePrefix() []byte {
 	return configEntryKey(n.Bucket, inventoryState, n.ID+"\x00")
 }
 
-// Inventory is a stored configuration of S3 Inventory.
+// Inventory is a stored S3 Inventory configuration.
 type Inventory struct {
 	*bucketconfig.Inventory
 	Source   Bucket

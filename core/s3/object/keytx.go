@@ -61,7 +61,7 @@ type keyTx struct {
 	// Changes of the counters. They are added to the batch before the commit.
 	versions, markers, bytes int64
 
-	byClass [storageclass.Count]int64 // the parts of bytes
+	byClass [storageclass.Count]int64 // bytes, broken down by storage class
 
 	released int64 // bytes of parts that the batch itself subtracts from their counter
 }
@@ -129,13 +129,13 @@ func (tx *keyTx) addCounters() {
 	}
 }
 
-// addBytes adds bytes in the storage class of a version to the changes of the counters.
+// addBytes records that the bucket's size changes by n bytes in r's storage class.
 func (tx *keyTx) addBytes(r *record, n int64) {
 	tx.bytes += n
 	tx.byClass[min(int(r.Class), storageclass.Count-1)] += n
 }
 
-// count adds a version n times to the changes of the counters; n is negative for a version that is deleted.
+// count updates the pending counter changes for a version that is added (n is 1) or deleted (n is -1).
 func (tx *keyTx) count(r *record, n int64) {
 	tx.versions += n
 	tx.addBytes(r, n*storedBytes(&r.Version))

@@ -106,8 +106,9 @@ type lister struct {
 	page                     *ListPage
 	restores                 time.Time // time for which the state of restores is shown; zero shows none
 
-	// A page can lie behind more delete markers than a database delivers in the life of a View. At the deadline, if
-	// there is one, a scan stops and leaves the row next to a new View. next is nil when the page is complete.
+	// Filling a page can mean skipping more delete markers than an external database can return before a View expires.
+	// So a scan stops at deadline, if that is set, and resumes at the row next in a new View. next is nil when the page
+	// is complete.
 	deadline time.Time
 	next     []byte
 
@@ -176,6 +177,7 @@ func (l *lister) start() (key []byte, ok bool) {
 	return keys.Next(l.after), true
 }
 
+// scan fills the page starting at l.next, skipping delete markers and rolling keys up into common prefixes.
 func (l *lister) scan(ctx context.Context, it kv.Iterator, id rows.BucketID) error {
 	head := rows.BucketPrefix(rows.FamObject, id)
 	row := l.next

@@ -46,7 +46,7 @@ func (c *prefixPages) add(q pageQuery, page *ListPage) {
 	if len(page.Entries) > 0 || len(page.CommonPrefixes) < minCachedPrefixes {
 		return
 	}
-	// of a request's buffer
+	// The strings may point into the request's buffer, so clone them.
 	q.prefix, q.delimiter, q.after = strings.Clone(q.prefix), strings.Clone(q.delimiter), strings.Clone(q.after)
 	kept := ListPage{
 		CommonPrefixes: page.CommonPrefixes, Truncated: page.Truncated, Next: page.Next, Region: page.Region,

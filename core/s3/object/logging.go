@@ -119,7 +119,7 @@ func (s *ConfigService) LoggingOf(ctx context.Context, bucket string) *Logging {
 	return l
 }
 
-// MonitoringOf is like LoggingOf, and also reports whether the bucket has a configuration of request metrics.
+// MonitoringOf is like LoggingOf, and also reports whether the bucket has a request metrics configuration.
 func (s *ConfigService) MonitoringOf(ctx context.Context, bucket string) (_ *Logging, measured bool) {
 	b, err := s.catalog.named(ctx, bucket)
 	if err != nil || b.settings.logging == nil {
@@ -169,7 +169,7 @@ func (b *bucket) plain(source string) bool {
 	return b.Name != source && b.Encryption.Method == EncryptNone && b.settings.logging == nil && !b.settings.requester
 }
 
-// acceptsLogs reports whether the logging service may write an object with a key that has logs of source.
+// acceptsLogs reports whether the logging service may write source's access logs to b under key.
 func (b *bucket) acceptsLogs(source *LogSource, key string) bool {
 	st := b.settings
 	granted := false
@@ -182,11 +182,14 @@ func (b *bucket) acceptsLogs(source *LogSource, key string) bool {
 	return b.decideLogs(source.Bucket, source.Owner.AccountID, key, granted, false)
 }
 
-// policyAcceptsLogs is acceptsLogs for the dialect in which only the policy decides, and is asked about the prefix.
+// policyAcceptsLogs replaces acceptsLogs under compat.Dialect.LoggingByPolicy. It ignores the ACL, and evaluates the
+// bucket policy for the log prefix instead of the key.
 func (b *bucket) policyAcceptsLogs(l *Logging) bool {
 	return b.decideLogs(l.Source.Bucket, l.Source.Owner.CanonicalID, l.Prefix, false, true)
 }
 
+// decideLogs evaluates b's policy for an s3:PutObject by the logging service. granted tells whether the ACL allows the
+// write.
 func (b *bucket) decideLogs(source, account, key string, granted, byName bool) bool {
 	q := policy.Request{
 		Principal: policy.Principal{Service: loggingService, ByName: byName}, Action: actPutObject,

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// meterBytes adds a change of the bytes in a storage class to a batch.
+// meterBytes records in batch, for billing, that the bucket's size in a storage class changes by n bytes.
 func (b *bucket) meterBytes(batch *kv.Batch, now kv.Time, class uint8, n int64) {
 	meter.AddDelta(batch, now, rows.Metered(b.Owner.AccountID, b.Name), storageclass.UsageType(class), n)
 }
@@ -33,7 +33,8 @@ func storedBytes(v *rows.Version) int64 {
 	return v.Size
 }
 
-// Stock is the meter.Locate of buckets.
+// Stock implements meter.Locate. It tells the usage ledger how to recount a bucket's stored bytes, or returns nil if
+// the account has no such bucket.
 func (s *QuotaService) Stock(ctx context.Context, r meter.Resource) (*meter.Stock, error) {
 	b, err := s.catalog.loadBucket(ctx, r.ID)
 	if errs.KindOf(err) == errs.NotFound || err == nil && b.Owner.AccountID != r.Account {
@@ -53,6 +54,8 @@ func (b *bucket) totalBytes(v kv.View) (int64, error) {
 	return versions + parts, errors.Join(deleted, err, unread)
 }
 
+// countClasses implements meter.Stock.Count. It adds the bytes in each storage class other than STANDARD to found. If
+// it reaches the deadline, it returns the key to resume from.
 func (b *bucket) countClasses(
 	ctx context.Context, v kv.View, from []byte, deadline time.Time, found map[string]int64,
 ) (next []byte, err error) {

@@ -9,13 +9,13 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// MFADelete indicates whether deleting a version and changing the versioning of a bucket need a code of its owner's
-// root.
+// MFADelete indicates whether deleting a version and changing the versioning of a bucket need an MFA code from the
+// owner's root user.
 type MFADelete uint8
 
 // The states of MFA delete. The numbers are stored.
 const (
-	MFADeleteUnset MFADelete = iota // no request has named it
+	MFADeleteUnset MFADelete = iota // never configured
 	MFADeleteEnabled
 	MFADeleteDisabled
 )

@@ -52,7 +52,7 @@ var (
 	validService   = regexp.MustCompile(`^[a-z0-9.-]+\.(amazonaws|amazon)\.com(\.cn)?$`)
 )
 
-// checkStatement returns an error if a statement cannot be part of the bucket's policy with a name. If unfit is set, it
+// checkStatement returns an error if a statement is not valid in the policy of the named bucket. If unfit is set, it
 // accepts unknown condition keys and services, invalid IDs, and actions and conditions that do not apply to any
 // resource.
 func checkStatement(name string, st *policy.Statement, unfit bool) error {

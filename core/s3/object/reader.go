@@ -78,8 +78,8 @@ func (rd *reader) open(
 	return err
 }
 
-// absentPart returns the error for a caller without the right key: the argument refusal, unless the part does not exist
-// and the dialect reports that first.
+// absentPart chooses the error for a read without the right SSE-C key. It returns refusal, unless the requested part
+// does not exist and the compatibility dialect reports that first.
 func (rd *reader) absentPart(ctx context.Context, b *bucket, in *GetInput, f found, refusal error) error {
 	if rd.dialect.AbsentPartInvalid && in.PartNumber != 0 {
 		if err := rd.open(ctx, nil, b, in, f, &GetResult{}, false); errs.ReasonOf(err) == InvalidPart {
@@ -95,8 +95,8 @@ func (rd *reader) openSource(ctx context.Context, who *iam.Principal, in *CopyIn
 	return rd.openOrProbeSource(ctx, who, in, false)
 }
 
-// openOrProbeSource is openSource. With probe, it opens only the first byte of object data in blobs, which shows that
-// the principal can read the object data, and keeps the blobs.
+// openOrProbeSource implements openSource. If probe is set and the data is in blobs, it opens only the first byte. That
+// proves that the principal can read the data, and takes a read lease on the blobs.
 func (rd *reader) openOrProbeSource(
 	ctx context.Context, who *iam.Principal, in *CopyInput, probe bool,
 ) (*copySource, error) {

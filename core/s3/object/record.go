@@ -28,7 +28,7 @@ func (r *record) toVersion(key string) bucketconfig.Version {
 		Class: r.Class, Tags: r.Detail.Tags, KMS: m.usesKMS(), CustomerKey: m == EncryptCustomer}
 }
 
-// VersionID returns the version ID that clients see in a bucket with versioning state v.
+// versionID returns the version ID that clients see in a bucket with versioning state v.
 func (r *record) versionID(v Versioning) string {
 	switch {
 	case !r.Is(rows.FlagNull):

@@ -35,7 +35,7 @@ type RecoverInput struct {
 	To     string `json:"to,omitempty"` // a bucket of the same account; "" is Bucket
 }
 
-// Recovered counts versions and delete markers.
+// Recovered is the result of Recover. Its counts include both versions and delete markers.
 type Recovered struct {
 	Created  bool     `json:"created"` // the bucket did not exist
 	Restored int64    `json:"restored"`
@@ -53,9 +53,9 @@ const (
 	collectorDelay = 10 * time.Minute // how long after the grace period garbage collection may take
 )
 
-// Recover adds the versions that a bucket lacks from saved, which is an earlier state of this server's store. It
-// replaces and deletes nothing, and can be repeated. It is for the operator, and does not authorize. Like an import, it
-// causes no notifications and no replication.
+// Recover restores a bucket's missing versions from saved, a backup of this server's metadata store. It replaces and
+// deletes nothing, and can be repeated. It is for the operator, and does not authorize. Like an import, it causes no
+// notifications and no replication.
 func (s *Service) Recover(ctx context.Context, saved kv.Store, blobs SavedBlobs, in RecoverInput) (Recovered, error) {
 	r := bucketRecovery{writer: s.writer, blobs: blobs}
 	shards, err := loadShardMap(ctx, saved, saved.Shards())
@@ -149,7 +149,7 @@ type bucketRecovery struct {
 }
 
 func (r *bucketRecovery) recoverFamily(ctx context.Context, family byte, prefix string) error {
-	// The saved store is embedded and has no other user, so the view may last.
+	// The backup's metadata store is embedded and has no other user, so the view can stay open for long.
 	return r.from.shards.Read(ctx, r.saved.kv, func(view kv.View) (err error) {
 		it := view.Scan(rows.Span(family, r.from.ID, nil))
 		for ok := it.First(); ok && err == nil; ok = it.Next() {

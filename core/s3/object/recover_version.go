@@ -57,7 +57,8 @@ func (r *bucketRecovery) load(ctx context.Context, view kv.View, v *savedVersion
 	return nil
 }
 
-// renewed returns the record that a saved version gets in a bucket.
+// renewed returns the record to store when v is restored into the bucket in. It clears the fields that refer to rows
+// which are not restored.
 func (v *savedVersion) renewed(in *bucket) *record {
 	rec := &record{Version: v.Version}
 	// the ID is not visible to clients, and a new one avoids the wait in awaitCollector

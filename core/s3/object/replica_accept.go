@@ -17,8 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Accept implements replication.Objects. It adds versions, merges changes and removes delete markers. It never deletes
-// or replaces an object version.
+// Accept implements replication.Objects. It applies an offer (a replication request for one version) to the destination
+// bucket: it adds versions, merges changes and removes delete markers. It never deletes or replaces an object version.
 func (s *replicaStore) Accept(
 	ctx context.Context, a *replication.Acceptance, body io.Reader,
 ) (*replication.Receipt, error) {
@@ -57,7 +57,8 @@ func (s *replicaStore) accept(
 	return &replication.Receipt{State: replication.Equal}, s.create(ctx, &w, a, body)
 }
 
-// update merges an offer into the version with its ID. If there is none, it checks that the version can be added.
+// update merges an offer into the local version with the same ID. If there is none, it checks that the version can be
+// added.
 func (s *replicaStore) update(ctx context.Context, b *bucket, a *replication.Acceptance) (*replication.Receipt, error) {
 	var receipt replication.Receipt
 	var m merge
@@ -141,7 +142,7 @@ func (tx *keyTx) admitReplica(rec *record, a *replication.Acceptance) error {
 		return invalidRequest("Destination bucket must have versioning enabled.")
 	}
 	offered := record{Version: a.Record.Version}
-	if tx.cur != nil { // no name of the new version may hide a version that exists
+	if tx.cur != nil { // neither the internal nor the public version ID may collide with an existing version
 		for _, id := range slices.Compact([]string{offered.ID.String(), offered.versionID(VersioningEnabled)}) {
 			other, err := tx.writer.index.findOrNil(tx.ctx, tx.b, VersionName{tx.key, id})
 			if other != nil && other.ID == offered.ID {
@@ -204,7 +205,7 @@ func (s *replicaStore) checkNoManifest(ctx context.Context, b *bucket, a *replic
 	return errs.New(errs.Conflict, OperationAborted, "The destination is still removing a deleted copy of the version.")
 }
 
-// create stores object data, and adds its version at the position of its ID.
+// create stores a new replica's data, and inserts it among the key's versions in version ID order.
 func (s *replicaStore) create(ctx context.Context, w *importWriter, a *replication.Acceptance, body io.Reader) error {
 	stored := record{Version: replication.RecordOf(&a.Record.Version).Version}
 	stored.Detail = rows.Detail{Headers: stored.Detail.Headers, Meta: stored.Detail.Meta}
@@ -231,8 +232,8 @@ func (s *replicaStore) create(ctx context.Context, w *importWriter, a *replicati
 	return err
 }
 
-// writeReplica stores object data in the parts of its original, and verifies it. rec keeps the ETag and the checksums
-// of the original, although its data key is another.
+// writeReplica stores object data with the original's part sizes, and verifies it. rec keeps the ETag and the checksums
+// of the original, although it has a different data key.
 func (w *importWriter) writeReplica(ctx context.Context, rec *record, o *replication.Offer, body io.Reader) error {
 	opaque := EncryptionMethod(o.Record.Detail.Enc).hidesMD5()
 	mismatch := errs.New(errs.Invalid, BadDigest, "The body does not match the checksums of the original.")
@@ -269,7 +270,8 @@ func (w *importWriter) writeReplica(ctx context.Context, rec *record, o *replica
 	return new(storedBody).expectEnd(body)
 }
 
-// acceptAnnotation adds an annotation to a replica. Only an original replaces an annotation.
+// acceptAnnotation adds an annotation to a replica. An existing annotation is replaced only if the offer comes from the
+// original, not from another replica.
 func (s *replicaStore) acceptAnnotation(
 	ctx context.Context, b *bucket, a *replication.Acceptance, payload io.Reader,
 ) error {

@@ -15,7 +15,8 @@ import (
 // maxOfferedRecord limits the headers, the metadata, the tags and the ACL of an offer together.
 const maxOfferedRecord = 128 << 10
 
-// checkOffer returns an error unless a client or a migration could have written the version of an offer.
+// checkOffer validates a replication request (an offer) from the paired region. It accepts only versions that a client
+// or a migration could have written.
 func checkOffer(o *replication.Offer) error {
 	r := record{Version: o.Record.Version}
 	d, now := &r.Detail, time.Now()
@@ -51,7 +52,7 @@ func checkOffer(o *replication.Offer) error {
 			return nil
 		}
 	case replication.StepRemoveMarker:
-		if in.Marker { // so the role has needed s3:ReplicateDelete
+		if in.Marker { // ensures that the role was authorized for s3:ReplicateDelete
 			return nil
 		}
 	case replication.StepAnnotate:

@@ -14,7 +14,7 @@ import (
 // Two copies of a version converge regardless of the order of replication offers. For tags, the ACL and the legal hold,
 // the later change wins. For retention, the stricter one wins.
 
-// merge is the result of merging an offer into a version. A part that is refused does not hold up the others.
+// merge is the result of merging an offer into a version. If one attribute is refused, the others are still merged.
 type merge struct {
 	changed bool
 	refusal error

@@ -42,7 +42,8 @@ func (s *replicaStore) Versions(
 			if key == from.Key && from.Before != "" {
 				lower = keys.Next(rows.VersionKey(b.ID, key, before))
 			}
-			var versions []*replication.Version // a page rarely ends within a key, so that targets get them in order
+			// Avoid splitting a key across pages, so that targets get its versions in order.
+			var versions []*replication.Version
 			if versions, err = s.versionsOf(view, b, key, it.Value(), lower, 4*limit); len(versions) == 4*limit {
 				next = &replication.Position{Key: key, Before: versions[len(versions)-1].ID.String()}
 			}
@@ -196,12 +197,13 @@ func (s *replicaStore) RecordResult(
 // recordResult records in r the replication result for one destination.
 func (tx *keyTx) recordResult(r *record, e *outbox.Entry, result replication.Result) {
 	d, conf := &r.Detail, tx.b.settings.replicate
-	failedBefore := d.Replication == uint8(ReplicationFailed) && len(d.RefusedBy) == 0 // by an older release
+	// Older releases did not record RefusedBy.
+	failedBefore := d.Replication == uint8(ReplicationFailed) && len(d.RefusedBy) == 0
 	if result.Refusal == "" {
 		tx.forgetRefusals(r, e.Receiver)
 	} else {
 		if !slices.Contains(d.RefusedBy, e.Receiver) {
-			tx.forgetRefusals(r, "") // so that the list has a limit
+			tx.forgetRefusals(r, "") // drop obsolete destinations, to bound the list
 			d.RefusedBy = append(d.RefusedBy, e.Receiver)
 		}
 		failure := e.Outbox

@@ -41,7 +41,7 @@ func (az *authorizer) toReplication(b *bucket) *replication.Bucket {
 	}
 }
 
-// replicaConditions returns the condition keys for the encryption that an offer asks for. o may be nil.
+// replicaConditions returns the condition keys for the encryption that a replication request asks for. o may be nil.
 func replicaConditions(o *replication.Offer) map[string][]string {
 	const key = "s3:x-amz-server-side-encryption"
 	if o == nil {
@@ -170,7 +170,7 @@ func (s *replicaStore) OpenAnnotation(
 }
 
 // originalAnnotation opens an annotation that is being replicated. It returns outbox.ErrDrop if the annotation was
-// deleted, which is not replicated, or replaced, which has an entry of its own.
+// deleted, which is not replicated, or replaced, which has an outbox entry of its own.
 func (s *replicaStore) originalAnnotation(
 	ctx context.Context, who *iam.Principal, in *replication.Bucket, v *replication.Version, name string,
 ) (*annotation, Body, error) {

@@ -109,8 +109,8 @@ func (tx *keyTx) replicateRemoval(r *record) {
 	}
 }
 
-// replicateChange enqueues a version whose tags, ACL or lock a request has changed. changed is the field of r with the
-// time of such changes, or nil for a retention. The time grows even if the other region's clock is ahead.
+// replicateChange enqueues a version whose tags, ACL or lock a request has changed. changed points to r's timestamp for
+// that attribute, or is nil for a retention change. The timestamp advances even if the other region's clock is ahead.
 func (tx *keyTx) replicateChange(r *record, changed *int64) {
 	if changed != nil {
 		*changed = max(tx.now.Latest.UnixNano(), *changed+1)
@@ -154,8 +154,8 @@ func (tx *keyTx) enqueueReplica(r *record, d *rows.Detail, rule *bucketconfig.Re
 	}
 }
 
-// endReplication updates a status after one of its entries has ended. failed indicates that some destination has
-// refused.
+// endReplication updates the replication status in d after one of its outbox entries has been processed. failed
+// indicates that some destination has refused the version.
 func endReplication(d *rows.Detail, failed bool) {
 	if d.ReplicationLeft > 0 {
 		d.ReplicationLeft--

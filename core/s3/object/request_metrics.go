@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// hasMetricsFilters reports whether a bucket has a configuration of request metrics.
+// hasMetricsFilters reports whether a bucket has a request metrics configuration.
 func hasMetricsFilters(view kv.View, name string) (bool, error) {
 	prefix := configListPrefix(name, NamedMetrics)
 	it := view.Scan(kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)})
@@ -42,8 +42,8 @@ func (s *ConfigService) MatchMetricsFilters(
 	return b.Owner.AccountID, ids
 }
 
-// parsedFilters are the configurations of a bucket. They are put into the cache before they are read, so a change
-// cannot be missed, and concurrent requests share the work.
+// parsedFilters holds a bucket's parsed request metrics configurations. The entry is cached before it is filled, so
+// that no invalidation is missed and concurrent requests share the work.
 type parsedFilters struct {
 	bucket rows.BucketID
 	once   sync.Once

@@ -55,7 +55,7 @@ type RestoreResult struct {
 
 	StorageClass string
 	Size         int64 // in bytes
-	AddedDays    int64 // for which the version is now readable, and was not before
+	AddedDays    int64 // days by which this request extends the restore
 }
 
 // RestoreObject restores an archived version for some days.

@@ -81,7 +81,8 @@ func Open(ctx context.Context, cfg Config) (*Service, error) {
 	s.connectRequests(&cfg, shards, s.connectWorkers(&cfg, shards))
 	s.Buckets.newID = newBucketID
 	if err := s.Buckets.resumeIntents(ctx); errors.Is(err, kv.ErrUnavailable) {
-		// A node starts without its external index. The next change of such a bucket resumes the intent.
+		// A node must start even if its external object index is unavailable. The next change to such a bucket finishes
+		// the interrupted one.
 		cfg.Logger.Warn("cannot finish interrupted bucket changes yet", "err", err)
 	} else if err != nil {
 		return nil, fmt.Errorf("object: open: finish changes of buckets: %w", err)
@@ -200,7 +201,7 @@ type Background struct {
 	Replication replication.Totals
 }
 
-// Background returns metrics for metrics. Except for Waiting they are totals since the start.
+// Background returns statistics about background work. Except for Waiting, they are totals since startup.
 func (s *Service) Background() Background {
 	replicas := s.Replication.Totals()
 	return Background{

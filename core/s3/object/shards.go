@@ -11,10 +11,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// loadShards returns the shard map, and the source of the IDs of new buckets.
+// loadShards returns the shard map, and a function that generates IDs for new buckets.
 //
-// The map does not change while a node runs. A node that can use an external index adds the spread when it starts,
-// which is before any bucket can get an ID of the spread.
+// The map does not change while a node runs. A node that can use an external object index overlays a rows.Spread at
+// startup: a range of unused bucket IDs that is distributed over all shards. That happens before any bucket can get an
+// ID in the range.
 func loadShards(ctx context.Context, cfg *Config) (_ *rows.ShardMap, newID func() rows.BucketID, err error) {
 	embedded := cmp.Or(cfg.EmbeddedShards, cfg.Store.Shards())
 	m, err := loadShardMap(ctx, cfg.Store, embedded)
@@ -23,7 +24,7 @@ func loadShards(ctx context.Context, cfg *Config) (_ *rows.ShardMap, newID func(
 	}
 	data, err := loadOrCreate(ctx, cfg.Store, rows.CtlSpread, func() ([]byte, error) {
 		used, err := usedBucketIDs(ctx, cfg.Store)
-		if len(used) > 0 && cfg.ExternalIndex() { // with another spread, their rows would not be found
+		if len(used) > 0 && cfg.ExternalIndex() { // a new spread would map existing buckets to the wrong shards
 			return nil, errors.New(
 				"the metadata store has lost the row that assigns buckets to shards; restore a backup")
 		}
@@ -93,8 +94,8 @@ func usedBucketIDs(ctx context.Context, store kv.Store) (ids []rows.BucketID, er
 	return ids, errors.Join(err, view.Close())
 }
 
-// FoldShards adapts the shard map of a store into which an external index was copied. fold returns the shard that got
-// the rows of a shard. No Service may be using the metadata store.
+// FoldShards updates the shard map after an external object index was copied into store. fold maps each old shard to
+// the shard that received its rows. No Service may be using the metadata store.
 func FoldShards(ctx context.Context, store kv.Store, fold func(kv.Shard) kv.Shard) error {
 	m, err := loadShardMap(ctx, store, store.Shards())
 	if err != nil {

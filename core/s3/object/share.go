@@ -16,8 +16,9 @@ import (
 )
 
 // A copy shares the blobs of its source in two commits, each of which leaves a valid state. The first makes the source
-// the only holder of a rows.SharedBody, and is needed once for object data. The second writes the copy as one more
-// holder. Each version has its own list of the blobs, so only garbage collection knows that blobs are shared.
+// the only holder of a reference-counted rows.SharedBody, and is needed only for the first copy. The second writes the
+// copy as one more holder. Each version has its own list of the blobs, so only garbage collection knows that blobs are
+// shared.
 
 var errNotShared = errors.New("object: the copy needs a body of its own")
 
@@ -153,8 +154,8 @@ func (tx *keyTx) shareBody(source *record, blobs []byte) (rows.SharedBody, error
 	return r.Shared, nil
 }
 
-// storeShared is store for a copy that shares the data of src. The copy has the ETag, the parts and the checksums of
-// its source.
+// storeShared is like writer.store, for a copy that shares the data of src. The copy has the ETag, the parts and the
+// checksums of its source.
 func (wr *writer) storeShared(
 	ctx context.Context, b *bucket, key string, rec *record, src *copySource, env *envelope, cond WriteConditions,
 ) (*PutResult, error) {
@@ -177,7 +178,7 @@ func (wr *writer) storeShared(
 			}
 		}
 		src.shared.AddHolder(&tx.batch)
-		src.shared.IfHoldersRemain(&tx.batch, 2) // the copy, and a holder from before
+		src.shared.IfHoldersRemain(&tx.batch, 2) // the copy plus at least one existing holder
 		tx.putBody(rec, nil, src.manifest)
 		return nil
 	})

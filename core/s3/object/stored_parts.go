@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// storedParts lists the blobs of object data, for work that copies them as they are stored, without their keys.
+// storedParts lists the blobs of object data, for work that copies them as they are stored, without decrypting them.
 type storedParts []rows.Part
 
 // storedParts returns the parts of a version. An object without a manifest is one part with the number 0.
@@ -49,7 +49,8 @@ type blobCopier struct {
 	bodies  *bodyStore
 	read    func(context.Context, blobref.Ref, io.Writer) error
 	written []blobref.Ref
-	// samePartitions keeps the length of each reference, and so the chunks of a manifest that requests may be reading.
+	// samePartitions puts each copy in its original's partition. The encoded references then keep their length, so the
+	// chunk boundaries of a manifest do not move under concurrent readers.
 	samePartitions bool
 }
 

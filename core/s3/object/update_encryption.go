@@ -23,7 +23,7 @@ type UpdateEncryptionInput struct {
 	BucketKey              bool
 }
 
-// UpdateEncryption encrypts the data key of an object with another key of KMS. Body, ETag and times do not change, and
+// UpdateEncryption encrypts the data key of an object with another KMS key. Body, ETag and times do not change, and
 // replicas are not updated.
 func (s *Service) UpdateEncryption(ctx context.Context, who iam.Principal, in *UpdateEncryptionInput) error {
 	return failed("object.UpdateEncryption", in.Key, s.updateEncryption(ctx, &who, in))
@@ -48,7 +48,7 @@ func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *
 		return errs.New(errs.NotImplemented, "", "There is no key service")
 	}
 	k, err := s.kms.Resolve(ctx, b.Owner.AccountID, in.KeyARN)
-	// refused like a key that exists
+	// Deny another account's missing key in the same way as an existing one.
 	foreignKeyMissing := errs.ReasonOf(err) == kms.NotFound && kms.Foreign(b.Owner.AccountID, in.KeyARN)
 	if err != nil && !foreignKeyMissing {
 		return err

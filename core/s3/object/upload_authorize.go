@@ -37,7 +37,7 @@ func keptConditions(who *iam.Principal) (pairs []string) {
 	return pairs
 }
 
-// uploadFacts are the facts of a request, with the condition keys that its upload has kept.
+// uploadFacts adds the condition keys that were saved with an upload to the current request's condition keys.
 type uploadFacts struct {
 	request iam.Facts
 	kept    []string

@@ -70,7 +70,7 @@ func (s *UploadService) uploadPart(ctx context.Context, who *iam.Principal, in *
 	return res, nil
 }
 
-// UploadKey decrypts the data key of an upload; nil if the upload is not encrypted.
+// uploadKey decrypts the data key of an upload; nil if the upload is not encrypted.
 func (kr *keyring) uploadKey(
 	ctx context.Context, who *iam.Principal, of objectName, u *upload, customer *CustomerKey,
 ) (*kms.DataKey, error) {
@@ -116,7 +116,8 @@ func checkPartNumber(n int) error {
 }
 
 // storePart stores a body as a part, and encrypts it if sealKey is not nil. Its commit is conditioned on the upload,
-// and changes the upload's epoch. A concurrent CompleteUpload is conditioned on the epoch, and so notices the new part.
+// and rewrites the upload's epoch row. A concurrent CompleteUpload is conditioned on the epoch, and so notices the new
+// part.
 func (s *UploadService) storePart(
 	ctx context.Context, b *bucket, key string, u *upload, number int, src *bodySource, sealKey *kms.DataKey,
 ) (*PutResult, error) {
@@ -143,7 +144,7 @@ func (s *UploadService) storePart(
 	row := rows.PartKey(b.ID, key, u.id, number)
 	done := quota.NothingReserved
 	err = s.catalog.commitToBucket(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
-		done(false) // for the previous attempt, which failed
+		done(false) // release the failed previous attempt's quota reservation
 		done = quota.NothingReserved
 		if _, err := s.index.findUpload(ctx, b, key, u.id.String()); err != nil {
 			return err

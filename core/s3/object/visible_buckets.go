@@ -17,8 +17,8 @@ type VisibleBucket struct {
 	Usage   *Usage    // nil unless the principal may list all that the bucket holds
 }
 
-// VisibleBuckets returns up to limit buckets of the principal's account whose names have a prefix and sort after a
-// name. A principal that may not list all buckets gets those whose top directory it may list.
+// VisibleBuckets returns up to limit buckets of the principal's account whose names begin with prefix and are greater
+// than after. A principal that may not list all buckets gets those whose top directory it may list.
 func (s *QuotaService) VisibleBuckets(
 	ctx context.Context, who iam.Principal, prefix, after string, limit int,
 ) (visible []VisibleBucket, _ error) {

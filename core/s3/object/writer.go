@@ -19,9 +19,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
-// writer commits changes to the versions and uploads of a key, together with their counters, collector entries and
-// outbox entries. Its callers have authorized the request. It checks only the permissions that depend on the request's
-// lock or on the version that a commit replaces.
+// writer commits changes to the versions and uploads of a key, together with their counters, garbage collection entries
+// and outbox entries. Its callers have authorized the request. It checks only the permissions that depend on the
+// request's lock or on the version that a commit replaces.
 type writer struct {
 	kv          kv.Store
 	catalog     *catalog
@@ -36,8 +36,8 @@ type writer struct {
 	grace       time.Duration
 	minPartSize int64
 	keyLocks    stripes // for writers of one key, used after conflicts
-	// indexed by the low byte of the bucket ID: whether the last object that this node has stored there replaced a
-	// version
+	// replacing records whether this node's last write to a bucket overwrote a key; see changeNewKey. It is indexed by
+	// the low byte of the bucket ID.
 	replacing [256]atomic.Bool
 }
 
@@ -98,9 +98,9 @@ func (wr *writer) change(ctx context.Context, b *bucket, key string, fn func(tx 
 	}
 }
 
-// changeNewKey is change for a key that is probably new. Reading from a database costs as much as a commit. So while
-// the writes to a bucket create keys, the first attempt assumes that the key is absent, and leaves the check to the
-// condition of its commit. A refusal that rests on the assumption is never returned.
+// changeNewKey is like change, but optimized for a key that is probably new. With an external database, a read costs as
+// much as a commit. So while a bucket's writes keep creating keys, the first attempt skips the read and assumes that
+// the key is absent, which the commit's condition verifies. If that attempt is refused, it falls back to change.
 func (wr *writer) changeNewKey(ctx context.Context, b *bucket, key string, fn func(tx *keyTx) error) error {
 	if kv.DatabaseOf(wr.kv) == nil {
 		return wr.change(ctx, b, key, fn)
@@ -187,7 +187,7 @@ func (wr *writer) commitVersion(
 }
 
 // updateMetadata changes the metadata of a version without creating a new one. Version ID, data and time stay the same.
-// change must modify f.detail. After a conflict it is called again with the current state.
+// change must modify f.Detail. After a conflict it is called again with the current state.
 func (wr *writer) updateMetadata(
 	ctx context.Context, who *iam.Principal, b *bucket, key, version string, change func(tx *keyTx, f found) error,
 ) error {

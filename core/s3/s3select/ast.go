@@ -86,6 +86,6 @@ type cast struct {
 type call struct {
 	name string
 	args []expr
-	part string // part of dates
+	part string // date part, such as YEAR, for date functions
 	f    function
 }

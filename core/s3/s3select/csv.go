@@ -12,8 +12,8 @@ import (
 type CSVInput struct {
 	Header           string // NONE, USE or IGNORE
 	RecordDelimiter  string // one or two characters; default: a line feed
-	FieldDelimiter   string // ,
-	Quote            string // "
+	FieldDelimiter   string // default: a comma
+	Quote            string // default: a double quote
 	Escape           string // escapes a quote inside a quoted field; default: the quote itself
 	Comment          string // prefix of lines to skip; default: none
 	QuotedDelimiters bool   // a record delimiter between quotes is part of the field
@@ -166,7 +166,7 @@ func (c *csvReader) read() ([]string, int64, error) {
 	}
 }
 
-// scan reads a record into buf and ends.
+// scan reads one record. It stores the unquoted field contents in c.buf, and their end offsets in c.ends.
 func (c *csvReader) scan() error {
 	c.buf, c.ends = c.buf[:0], c.ends[:0]
 	begin, began, inside, wasQuoted := 0, false, false, false

@@ -5,24 +5,24 @@ import (
 	"unicode/utf8"
 )
 
-// pattern is a LIKE pattern: a list of texts separated by %. A text without _ is found in time linear in the input. A
-// text with _ may take the product of both lengths, which is charged to the query's budget.
+// pattern is a LIKE pattern: a list of segments separated by %. A segment without _ is found in time linear in the
+// input. A segment with _ may take the product of both lengths, which is charged to the query's budget.
 type pattern struct {
 	source string
 	escape rune
 	texts  []likeText
 }
 
-// likeText is a text of letters and _.
+// likeText is a pattern segment, which consists of literal characters and _ wildcards.
 type likeText struct {
 	literal string // when there is no _
 	items   []likeItem
 }
 
-// likeItem is one character of a text.
+// likeItem is one character of a segment.
 type likeItem struct {
 	r   rune
-	any bool // _
+	any bool // the _ wildcard
 }
 
 func parsePattern(source string, escape rune) (*pattern, error) {
@@ -60,8 +60,8 @@ func parsePattern(source string, escape rune) (*pattern, error) {
 	return p, nil
 }
 
-// match reports whether all of s matches: s must begin with the first text, end with the last text, and contain the
-// other texts in order. match gives up when spend returns false.
+// match reports whether all of s matches: s must begin with the first segment, end with the last segment, and contain
+// the others in order. match gives up when spend returns false.
 func (p *pattern) match(s string, spend func(int) bool) bool {
 	spend(len(s)/8 + len(p.texts))
 	first, last := p.texts[0], p.texts[len(p.texts)-1]

@@ -230,7 +230,7 @@ func (p *parser) steps(s []step) ([]step, error) {
 	}
 }
 
-// resolve removes the alias from the paths, and refuses a mix of aggregates and columns.
+// resolve rejects a select list that mixes aggregates with plain columns or *.
 func (p *parser) resolve() error {
 	if len(p.st.sums) == 0 {
 		return nil

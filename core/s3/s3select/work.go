@@ -42,6 +42,7 @@ func (w *work) spend(n int) bool {
 	return w.err == nil
 }
 
+// look enforces the per-record step limit and calls pause. It stores a failure in w.err.
 func (w *work) look() {
 	w.since = 0
 	if w.err == nil && w.spent > w.costs.record {

@@ -38,10 +38,10 @@ type Targets interface {
 	Publish(ctx context.Context, from notify.Source, arn string, message []byte) error
 }
 
-// Instances acts on the instances of an author's account. An action is StopInstances, TerminateInstances,
-// RebootInstances or RecoverInstances.
+// Instances acts on the instances of an alarm's account, on behalf of the principal who configured the alarm (its
+// author). An action is StopInstances, TerminateInstances, RebootInstances or RecoverInstances.
 type Instances interface {
-	// Authorize returns an error of kind errs.Denied unless the author has the right now.
+	// Authorize returns an error of kind errs.Denied unless the author currently has permission for the action.
 	Authorize(ctx context.Context, by iam.Author, action, instance string) error
 	// Perform authorizes an action, and performs it.
 	Perform(ctx context.Context, by iam.Author, action, instance string) error
@@ -134,7 +134,7 @@ type pending struct {
 	Configured time.Time // configuration time of the alarm, when its state changed
 }
 
-// planTransition changes the state of an alarm, and makes the actions of the new state due.
+// planTransition changes the state of an alarm, and queues the new state's actions.
 func planTransition(tx table.Tx, a *Alarm, to Status) error {
 	from := a.Status
 	a.Status, a.Changed = to, time.Now()
@@ -189,8 +189,8 @@ func (a *Alarm) logAction(b *kv.Batch, p pending, err error) {
 // performer performs actions for as long as this node is the coordinator.
 type performer struct {
 	*Service
-	// throttled has for each id with failing actions how long they have waited for the rate limit. That time does not
-	// count towards retryFor.
+	// throttled maps each alarm with failing actions to how long those actions have waited for the rate limit. That
+	// time does not count towards retryFor.
 	throttled sync.Map
 }
 

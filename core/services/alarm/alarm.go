@@ -54,7 +54,8 @@ type Definition struct {
 	Description string `json:",omitempty"`
 	// Composite, unless nil, replaces the fields from Queries to LowSamples.
 	Composite *Composite `json:",omitempty"`
-	// Queries has exactly one query that is not hidden. All have the same period: 10, 20, 30 or a multiple of 60.
+	// Queries has exactly one query that is not hidden (ReturnData is true). All have the same period: 10, 20, 30 or a
+	// multiple of 60.
 	Queries []metric.Query
 	// AsList indicates that a single metric was given as a list of queries, and is shown so.
 	AsList bool `json:",omitempty"`
@@ -68,7 +69,7 @@ type Definition struct {
 	LowSamples string `json:",omitempty"`
 
 	ActionsDisabled bool `json:",omitempty"`
-	// The ARNs of scaling policies, of actions on an instance, and of targets of package delivery.
+	// Action ARNs for each state: scaling policies, EC2 instance actions, and notification targets.
 	AlarmActions, OKActions, InsufficientActions []string `json:",omitempty"`
 }
 

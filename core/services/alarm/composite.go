@@ -24,17 +24,17 @@ const (
 // Composite derives the state of an alarm from the states of others.
 type Composite struct {
 	Rule string
-	// Suppressor is the name or ARN of an alarm. While that is in the state ALARM, actions are held back. They also
-	// wait for some seconds after a change of state, and after the suppressor has left ALARM.
+	// Suppressor is the name or ARN of an alarm. While that is in the state ALARM, actions are held back. They also are
+	// held for Wait seconds after a state change, and for Extension seconds after the suppressor has left ALARM.
 	Suppressor      string   `json:",omitempty"`
 	Wait, Extension int      `json:",omitempty"`
-	Children        []string // the sorted names of the alarms above; set by Service.Resolve
+	Children        []string // sorted names of the alarms in Rule and Suppressor; set by Service.Resolve
 }
 
 // Suppression explains why a composite alarm holds its actions back.
 type Suppression struct {
 	By    string    // WaitPeriod, Alarm or ExtensionPeriod
-	Until time.Time // the end of a period
+	Until time.Time // end of the wait or extension period
 	From  State     // the state before the change whose actions are held back, if there is such a change
 }
 
@@ -42,6 +42,7 @@ const bySuppressor = "Alarm"
 
 func inSeconds(n int) time.Time { return time.Now().Add(time.Duration(n) * time.Second) }
 
+// hold defers the actions of a state change, and starts the wait period unless the suppressor is already active.
 func (s *Suppression) hold(from State, c *Composite) {
 	s.From = from
 	if s.By != bySuppressor {
@@ -125,6 +126,7 @@ func addReference(tx table.Tx, parent, child string) error {
 	return references.Put(tx, child+"\x00"+parent, &struct{}{})
 }
 
+// checkCycle walks up from the named alarm through its parents, and returns an error if it reaches one of children.
 func checkCycle(tx table.Tx, name string, children []string) error {
 	seen := map[string]bool{}
 	for todo := []string{name}; len(todo) > 0 && len(children) > 0; todo = todo[1:] {
@@ -158,7 +160,8 @@ func (s *Service) reconcileComposite(ctx context.Context, key id) (result contro
 			if err != nil {
 				return err
 			}
-			states[name] = cmp.Or(opt.Value(child).State, Insufficient) // Auto Scaling deletes its own alarms
+			// The child may be gone: Auto Scaling deletes its own alarms.
+			states[name] = cmp.Or(opt.Value(child).State, Insufficient)
 		}
 		result.AgainAfter, err = a.follow(tx, func(name string) State { return states[s.nameIn(a.Account, name)] })
 		return err

@@ -40,7 +40,8 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 			})
 		}
 		e := &evaluator{Service: s, log: log}
-		// An evaluation makes no call, and a late one would miss a breach. So only the actions wait for the rate limit.
+		// An evaluation makes no API call, and a late one would miss a breach. So only the actions wait for the rate
+		// limit.
 		alarms := newController("alarms", 2, false, e.reconcile)
 		actions := newController("alarm-actions", 16, true, (&performer{Service: s}).reconcile)
 		history := newController("alarm-history", 1, false, s.trimHistory)
@@ -77,7 +78,7 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 	})
 }
 
-// listRows calls found with the keys of this package, but with only one event of each account's history.
+// listRows calls found with the key of each of this package's rows, but with only one event of each account's history.
 func (s *Service) listRows(ctx context.Context, found func(row []byte)) error {
 	return controlstore.View(ctx, s.cfg.Store, "alarm.Run", func(v kv.View) error {
 		it := v.Scan(below("alarm."))

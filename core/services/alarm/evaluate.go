@@ -59,7 +59,7 @@ func (s *Service) evaluate(ctx context.Context, a *Alarm, end int64) (Status, er
 	times := results[0].Times()
 	times = times[max(0, len(times)-a.EvaluationPeriods):]
 	if a.LowSamples == "ignore" {
-		percent, _ := strconv.ParseFloat(a.Stat().Statistic[1:], 64) // checked
+		percent, _ := strconv.ParseFloat(a.Stat().Statistic[1:], 64) // validated when the alarm was stored
 		if slices.ContainsFunc(times, func(t int64) bool {
 			return percent > 0 && percent < 100 && results[1].Values[t]*min(percent, 100-percent) < 1000
 		}) {

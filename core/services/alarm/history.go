@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The history of an account has its newest maxEvents events of the last 30 days.
+// Each account's history keeps at most maxEvents events, for historyRetention.
 const (
 	historyRetention = 30 * 24 * time.Hour
 	maxEvents        = 10_000
@@ -122,7 +122,7 @@ func (s *Service) History(
 // trimHistory deletes the events of an account that are too old or too many.
 func (s *Service) trimHistory(ctx context.Context, account id) (result controller.Result, err error) {
 	err = controller.Idle(ctx, func() error {
-		controller.Sleep(ctx, time.Minute) // one pass for all events of this time
+		controller.Sleep(ctx, time.Minute) // wait, so that one pass covers a minute's events
 		return ctx.Err()
 	})
 	const step = 5000

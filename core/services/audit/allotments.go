@@ -20,9 +20,10 @@ const (
 	// refusedWeight is the factor applied to the bytes of rejected calls when choosing the largest allotment (a
 	// caller's share of the log).
 	refusedWeight = 4
-	// The largest records, in bytes, of the first two classes of sizes.
+	// Upper bounds, in bytes, of the small and medium record size classes.
 	smallRecord, mediumRecord = 4 << 10, 32 << 10
-	// maxFiles bounds the number of files: each file counts as this part of the log's size, besides its content.
+	// maxFiles bounds the number of files: each file is charged 1/maxFiles of the log's size in addition to its
+	// content.
 	maxFiles = 32 << 10
 
 	// minLimit is the number of bytes that a log may have on any disk, so that a full disk does not stop audit logging.
@@ -31,7 +32,7 @@ const (
 	measureAfter = 256 << 10
 )
 
-// account holds the allotments of the records that one account gets.
+// account holds one account's allotments.
 type account struct {
 	name       string
 	allotments map[string]*allotment
@@ -57,7 +58,7 @@ func (h *accountHeap) Pop() (last any) {
 	return last
 }
 
-// allotment holds the files with one kind of calls by one caller.
+// allotment is a share of the log's space: the files with one caller's records of one kind and size class.
 type allotment struct {
 	account *account
 	name    string
@@ -66,8 +67,8 @@ type allotment struct {
 	growing bool // this process wrote the last file, so the file ends with a whole line
 }
 
-// allotmentName returns the allotment for a record with a line in pieces. Records of very different sizes have
-// different allotments, so that a few large records cannot push out many small ones.
+// allotmentName returns the name of the allotment for r, whose encoded form is the concatenation of line. Records of
+// very different sizes have different allotments, so that a few large records cannot push out many small ones.
 func allotmentName(r *Record, line [][]byte) string {
 	kind := "changes"
 	if r.ErrorCode != "" {
@@ -137,8 +138,8 @@ func (l *Log) charge(s *allotment, n int64) {
 	heap.Fix(&l.largest, s.account.at)
 }
 
-// measure sets the limits, so that the log does not grow into the disk's reserve. On a full disk the log keeps the
-// space that it has had, and new records replace old ones.
+// measure checks the free disk space and updates the size limits, so that the log does not grow into the disk's
+// reserve. On a full disk the log keeps the space that it has had, and new records replace old ones.
 func (l *Log) measure() {
 	l.credit = measureAfter
 	if l.disk == nil {

@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// Cluster reaches the nodes that hold copies of each other's audit. *cluster.Node implements it.
+// Cluster connects the nodes that replicate each other's audit logs. *cluster.Node implements it.
 type Cluster interface {
 	// ID returns the id of this node.
 	ID() string
-	// AuditHolders returns the nodes that may hold the copy of this node's audit, the best first. It returns none if no
-	// copy is needed, as on a single server.
+	// AuditHolders returns the nodes that may hold the copy of this node's audit log, in order of preference. It
+	// returns none if no copy is needed, as on a single server.
 	AuditHolders() []string
 	// Membership reports whether another node is a member of the cluster, and whether it responds.
 	Membership(node string) (member, up bool)
@@ -27,16 +27,16 @@ type Cluster interface {
 type operation string
 
 const (
-	opList     operation = "list"      // make Files the files of the copy; respond with their sizes in the copy
+	opList     operation = "list"      // remove the files that are not in Files; respond with the sizes of the others
 	opWrite    operation = "write"     // append the Data of Files
 	opComplete operation = "complete"  // the copy has all records up to Time
 	opDrop     operation = "drop"      // another node has the copy now
 	opCopiedAt operation = "copied-at" // respond with the Time of the last opComplete
-	opHandOver operation = "hand-over" // you are about to be removed
+	opHandOver operation = "hand-over" // the receiver is about to be removed, and must replicate its records now
 )
 
-// message is a request or a response about the copy of a node's audit. It is encoded by gob, which passes the records
-// through without looking at them.
+// message is a request or a response about the copy of a node's audit log. It is encoded by gob, which passes the
+// records through without looking at them.
 type message struct {
 	Op        operation
 	Node, Log string
@@ -118,7 +118,8 @@ func (t *Trail) save(ctx context.Context, leaving bool) error {
 	return nil
 }
 
-// copyToHolder copies the logs to the best node that takes them.
+// copyToHolder replicates the logs to the first candidate node that accepts them, and tells the later candidates to
+// drop their copies.
 func (t *Trail) copyToHolder(ctx context.Context) (failed error) {
 	began, holders := time.Now(), t.holders()
 	for i, holder := range holders {
@@ -208,8 +209,8 @@ func (t *Trail) HandOver(ctx context.Context, node string) error {
 	return err
 }
 
-// CopiedAt returns the time up to which a node that responds has the records of another node. It returns zero if there
-// is no such node.
+// CopiedAt returns the time up to which node's records have a copy on a reachable node, or zero if there is no such
+// copy.
 func (t *Trail) CopiedAt(ctx context.Context, node string) time.Time {
 	request := message{Op: opCopiedAt, Node: node}
 	newest, _ := t.copies.serve(&request) // a holder that fails is like one without a copy
@@ -229,7 +230,7 @@ func (t *Trail) CopyAge() time.Duration {
 	return time.Since(time.Unix(0, t.copied.Load()))
 }
 
-// Lookup returns a page of the management records of this node, and of its copies of nodes that cannot be asked.
+// Lookup returns a page of the management records of this node, and of its copies of unreachable nodes.
 func (t *Trail) Lookup(ctx context.Context, q Query) (p Page, err error) {
 	var logs []*Log
 	for _, node := range t.copies.nodes() {

@@ -19,10 +19,10 @@ import (
 // Put stores an object.
 type Put func(ctx context.Context, key string, body []byte) error
 
-// maxWait bounds the time for which Append delivers.
+// maxWait limits how long Append may block to deliver records.
 const maxWait = 10 * time.Second
 
-// cursor is the content of the file that says which records of a directory are delivered.
+// cursor is the content of a directory's delivery progress file.
 type cursor struct {
 	Bytes map[int64]int64 `json:",omitempty"` // keyed by the number of the file
 
@@ -87,7 +87,7 @@ func (l *Log) batches() (all [][]*file) {
 	return all
 }
 
-// deliverFiles delivers the rest of some files of one account.
+// deliverFiles delivers the undelivered records in files, which all belong to one account.
 func (l *Log) deliverFiles(ctx context.Context, files []*file) error {
 	unlock, err := acquire(ctx, l.delivering)
 	if err != nil {

@@ -6,22 +6,22 @@ import (
 	"strings"
 )
 
-// Disks are the data directories of a server. A log writes to the first that takes the record, and has files in all.
-// *datadir.Dir implements Disks.
+// Disks are the data directories of a server. A log writes to the first one that accepts the write, and may have files
+// in all of them. *datadir.Dir implements Disks.
 type Disks interface {
-	// Paths returns the directories that work now, and at least one.
+	// Paths returns the directories on healthy disks. It always returns at least one.
 	Paths() []string
 	// Call calls f, which uses the file at path. If the disk hangs, Call returns an error while f is still running.
 	Call(path string, f func() error) error
 }
 
-// plainDisk is for a log whose directory is given in full.
+// plainDisk implements Disks for a log with a single, fully specified directory and no I/O timeouts.
 type plainDisk struct{}
 
 func (plainDisk) Paths() []string                     { return []string{""} }
 func (plainDisk) Call(_ string, f func() error) error { return f() }
 
-// oneDisk is like plainDisk, with the deadlines of Disks.
+// oneDisk is like plainDisk, but keeps the I/O timeouts of the embedded Disks.
 type oneDisk struct{ Disks }
 
 func (oneDisk) Paths() []string { return []string{""} }

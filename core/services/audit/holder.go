@@ -18,8 +18,8 @@ import (
 )
 
 // copies holds the copies of the logs of other nodes, in the directories NODE/LOG. A copy has the files of its
-// original, so it needs no limit of its own. The file NODE.time says up to when the copy is complete, and outlasts an
-// adoption.
+// original, so it needs no limit of its own. The file NODE.time says up to when the copy is complete, and is kept after
+// this node has adopted (taken over) the records.
 type copies struct {
 	disks Disks
 	name  string // name of the directory in each of the disks
@@ -220,14 +220,15 @@ func (c *copies) giveTo(ctx context.Context, node string, own map[string]*Log) e
 	return c.drop(node)
 }
 
-// adopt moves the files of a copy into the log. They keep their allotments and delivery progress.
+// adopt moves the files of a copy into the log. They keep their allotments (per-caller shares of the log) and delivery
+// progress.
 func (l *Log) adopt(ctx context.Context, from *Log) error {
 	unlock, err := acquire(ctx, l.delivering)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	taken := map[int64]bool{} // a cursor knows files by their numbers
+	taken := map[int64]bool{} // file numbers must stay unique, because the delivery cursor is keyed by them
 	l.mu.Lock()
 	for _, f := range l.files() {
 		taken[f.number] = true

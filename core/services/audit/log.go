@@ -23,23 +23,23 @@ import (
 
 const (
 	maxFile = 4 << 20 // bounds a file, because it is read as a whole
-	maxOpen = 32      // files
+	maxOpen = 32      // maximum number of open files
 
 	maxKeptLine = 256 << 10 // size of the largest buffer that is reused
 )
 
 // Log stores audit records in one directory per account, with one record per line. The name of a file is its number and
-// its allotment. A Log is safe for concurrent use.
+// its allotment, the per-caller share of the log's space that it is charged to. A Log is safe for concurrent use.
 type Log struct {
 	disks Disks
-	dir   string // in each of the disks
+	dir   string // relative to each of the disks
 	size  int64
 	put   Put             // nil if the records are not delivered
 	disk  *diskspace.Disk // nil if the free space does not matter
 
 	delivering, searching chan struct{} // locks that a context can interrupt
 	failing               atomic.Bool   // the last delivery has failed
-	unwritten             atomic.Int64  // records
+	unwritten             atomic.Int64  // number of records that could not be written
 
 	mu         sync.Mutex
 	accounts   map[string]*account // "" is dir itself, where earlier versions wrote for all accounts
@@ -52,10 +52,10 @@ type Log struct {
 	dirty      map[string]bool // paths of files and directories that are not synced
 	line       []byte          // buffer for the next record
 
-	// The log is trimmed to limit bytes, and to hardLimit even of records that are not delivered. See measure.
+	// The log is trimmed to limit bytes. Records that await delivery are removed only above hardLimit. See measure.
 	limit, hardLimit int64
-	held             int64 // the most bytes that the log has had within its limit
-	credit           int64 // bytes that may be written until the next measurement
+	held             int64 // high-water mark of used, capped at limit
+	credit           int64 // bytes that may be written before free space is measured again
 }
 
 // file is a file of the log. Log.mu guards the fields that change.
@@ -143,6 +143,7 @@ func (l *Log) Append(ctx context.Context, r *Record) error {
 	return nil
 }
 
+// append trims the log and writes r. If it returns a file, the caller should deliver that file to make room.
 func (l *Log) append(r *Record) (overdue *file, err error) {
 	if _, err := strconv.ParseUint(r.Account, 10, 63); err != nil {
 		return nil, fmt.Errorf("account: %w", err)
@@ -172,6 +173,8 @@ func (l *Log) append(r *Record) (overdue *file, err error) {
 	return overdue, l.write(s, pieces, millisOf(keyOfID(r.ID)))
 }
 
+// write appends a record to the allotment's newest file, or to a new file if that one is full. If the write fails, it
+// tries the other disks.
 func (l *Log) write(s *allotment, pieces [][]byte, millis int64) error {
 	// A file holds a small part of what its allotment may keep, because files are removed as a whole. A file's number
 	// is the time in milliseconds, so numbers grow even if somebody has removed all files.
@@ -191,7 +194,7 @@ func (l *Log) write(s *allotment, pieces [][]byte, millis int64) error {
 	err := l.writeTo(f, line)
 	if err != nil && (len(l.dirs()) > 1 || !l.reachable(f.path)) {
 		l.line = nil
-		if f.size > 0 { // a write that hangs still has the buffer
+		if f.size > 0 { // continue in a new file; the buffer was dropped because a hung write may still use it
 			f = l.newFile(s, l.number+1)
 		}
 		err = l.onAnyDisk(func(dir string) error {

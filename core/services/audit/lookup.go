@@ -135,7 +135,7 @@ func (l *Log) Lookup(ctx context.Context, q Query) (p Page, err error) {
 		times := q.scan(&p, data, needle)
 		if f.last == 0 {
 			l.mu.Lock()
-			if f.original.size == f.size { // the file of a copy may have grown
+			if f.original.size == f.size { // a replicated file may have grown during the search
 				f.original.first, f.original.last = times.first, times.last
 			}
 			l.mu.Unlock()
@@ -164,7 +164,8 @@ func (l *Log) candidates(q Query) (all []candidate) {
 	return all
 }
 
-// scan adds the matching records in the content of a file to a page. It returns the times of all records.
+// scan adds the matching records in the content of a file to a page. It returns the time range of all the file's
+// records.
 func (q *Query) scan(p *Page, data, needle []byte) (times file) {
 	for len(data) > 0 {
 		start := bytes.LastIndexByte(data[:len(data)-1], '\n') + 1

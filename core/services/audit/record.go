@@ -97,7 +97,7 @@ func decode(line []byte) (*Record, bool) {
 	return &r.Record, err == nil
 }
 
-// skipped is a member that is not decoded.
+// skipped is a JSON field that is not decoded.
 type skipped struct{}
 
 // UnmarshalJSON implements json.Unmarshaler.

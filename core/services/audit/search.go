@@ -42,7 +42,7 @@ func NewSearch(local Source, nodes Nodes) *Search {
 	return &Search{local, nodes}
 }
 
-// Lookup returns a page of the records of all nodes that respond, and the number of the other nodes.
+// Lookup returns a page of the records of all nodes that respond, and the number of nodes that did not.
 func (s *Search) Lookup(ctx context.Context, q Query) (p Page, missing int, err error) {
 	request, err := json.Marshal(q)
 	if err != nil {

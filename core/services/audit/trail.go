@@ -23,7 +23,7 @@ const managementLog, dataLog = "management", "data"
 
 // TrailConfig describes where a Trail keeps and delivers its records.
 type TrailConfig struct {
-	Disks    Disks // if it is not nil, Dir is a name in each of them
+	Disks    Disks // if set, Dir is relative to each of these directories
 	Dir      string
 	Size     int64          // size of each of the two logs
 	Interval time.Duration  // between syncs, deliveries and copies

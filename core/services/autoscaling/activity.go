@@ -13,10 +13,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// keptActivities is how many activities of a group are stored.
+// keptActivities is the number of activities that are stored per group.
 const keptActivities = 500
 
-// The statuses that end an activity or a refresh, and the status before.
+// The final statuses of an activity or an instance refresh, and the status while it runs.
 const (
 	successful = "Successful"
 	failed     = "Failed"
@@ -40,12 +40,13 @@ func (r Ref) activityRow(number uint64) []byte {
 	return activityTable.Key(r.Account, fmt.Sprintf("%s:%016x", r.Name, ^number))
 }
 
-// because returns a sentence of a cause, in AWS's form.
+// because formats a timestamped sentence for an activity's Cause, as AWS does.
 func (e *edit) because(format string, args ...any) string {
 	return "At " + e.now.Format(time.RFC3339) + " " + fmt.Sprintf(format, args...) + "."
 }
 
-// startActivity begins an activity for a member, and cancels the member's unfinished activity.
+// startActivity begins an activity for a member (an instance in the group), and cancels the member's unfinished
+// activity.
 func (e *edit) startActivity(m *Member, description, cause string) {
 	e.report(m, cancelled, "Another activity has begun for the instance.")
 	e.Activities++
@@ -84,6 +85,8 @@ func (e *edit) deleteActivities(upTo uint64) {
 	}
 }
 
+// saveActivities writes the activities that this edit has added or updated, and deletes all but the newest
+// keptActivities.
 func (e *edit) saveActivities() error {
 	e.deleteActivities(expired(e.Activities))
 	for n := expired(e.Activities) + 1; n <= e.Activities; n++ {
@@ -118,8 +121,8 @@ func (e *edit) activity(number uint64) (*Activity, error) {
 	return activityTable.Decode(value.Data)
 }
 
-// EachActivity calls f with the activities of a group, the newest first, until f returns false. Without a group's name,
-// the account's groups follow each other. from is empty, or a position that f has been given.
+// EachActivity calls f with the activities of a group, the newest first, until f returns false. If group is empty, it
+// visits all of the account's groups in turn. from is empty, or a position that f has been given.
 func (s *Service) EachActivity(
 	ctx context.Context, account, group, from string, f func(position string, a *Activity) bool,
 ) error {

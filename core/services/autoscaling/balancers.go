@@ -25,7 +25,7 @@ const (
 type Attachment struct {
 	Name  string // the ARN of a target group, or the name of a classic load balancer
 	State string
-	// TargetGroup is the ID that package balancer has for the targets.
+	// TargetGroup is the target group's ID in package balancer.
 	TargetGroup string
 }
 
@@ -102,7 +102,7 @@ type traffic struct {
 	err     error             // if set, nothing is known
 }
 
-// has reports whether a load balancer has a member in one of the given states.
+// has reports whether a load balancer reports m in one of the given states.
 func (t *traffic) has(m *Member, states ...string) bool {
 	for _, of := range t.states {
 		if slices.Contains(states, of[m.ID]) {
@@ -112,7 +112,8 @@ func (t *traffic) has(m *Member, states ...string) bool {
 	return false
 }
 
-// syncTargets registers and deregisters the members whose states ask for that. It is idempotent.
+// syncTargets registers the group's instances with its load balancers, or deregisters them, as their lifecycle states
+// require. It is idempotent.
 func (s *Service) syncTargets(ctx context.Context, g *Group) *traffic {
 	t := &traffic{states: map[string]map[string]string{}, refused: map[string]string{}}
 	moving := g.count(func(m *Member) bool { return m.State == PendingProceed || m.draining() }) > 0

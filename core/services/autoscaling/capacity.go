@@ -9,10 +9,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/opt"
 )
 
-// extraTimeout is how long after its warmup a member that balances the zones may take to become ready.
+// extraTimeout is how long after its warmup an instance launched for zone rebalancing may take to become ready.
 const extraTimeout = 15 * time.Minute
 
-// maxMembers also counts the members in standby, and those that a refresh adds or that terminate.
+// maxMembers returns the limit on a group's instances, including those that are in standby, terminating, or added by an
+// instance refresh.
 func (g *Group) maxMembers() int { return 2 * min(MaxCapacity, maxWaits/max(1, len(g.Hooks))) }
 
 // TerminationPolicies returns the names of the rules that choose which member a group terminates.
@@ -125,7 +126,7 @@ func (r *review) choose(candidates []*Member, n int) (chosen []*Member) {
 	for _, m := range candidates {
 		serving[m] = r.serving(m)
 	}
-	type class struct { // within which the order does not depend on earlier choices
+	type class struct { // the order within a class does not depend on earlier choices
 		zone string
 		spot bool
 	}

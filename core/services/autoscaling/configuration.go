@@ -26,11 +26,11 @@ import (
 type LaunchConfiguration struct {
 	Name, ID       string
 	Created        time.Time
-	Parameters     launch.Parameters // parameters of RunInstances, without those below
+	Parameters     launch.Parameters // RunInstances parameters, except for the fields below
 	SecurityGroups []string          // IDs, or names in the default VPC
 	PublicAddress  *bool
 	UserData       string          `json:"-"` // in base64
-	Sealed         []byte          // UserData; the context is the key of the row
+	Sealed         []byte          // encrypted UserData; the encryption context is the row key
 	Description    json.RawMessage // for the front end; without user data
 }
 
@@ -107,7 +107,8 @@ func (s *Service) Original(ctx context.Context, caller ec2policy.Caller, id stri
 	return o, err
 }
 
-// primaryInterface begins the parameters of the network interface that a launch configuration gives an instance.
+// primaryInterface is the parameter name prefix for the network interface that a launch configuration gives an
+// instance.
 const primaryInterface = "NetworkInterface.1."
 
 func (s *Service) parametersOf(account string, c *LaunchConfiguration) (_ launch.Parameters, err error) {
@@ -171,8 +172,8 @@ func (s *Service) DeleteConfiguration(ctx context.Context, account, name string)
 	})
 }
 
-// useConfiguration writes the row of a launch configuration, so that a concurrent deletion finds the group that uses
-// it.
+// useConfiguration rewrites a launch configuration's row, so that a concurrent deletion conflicts and then sees the
+// group that uses it.
 func useConfiguration(tx *records.Tx, name string) error {
 	c, err := configurationTable.Get(tx.View, tx.Account, name)
 	if c == nil {

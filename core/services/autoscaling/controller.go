@@ -61,7 +61,7 @@ func (s *Service) listKeys(ctx context.Context, add func(string)) error {
 	})
 }
 
-// changedKeys adds the groups that a commit has written, and those for which it has news of an instance, a host, a
+// changedKeys queues the groups that a commit affects, either directly or through an instance, a host, a launch
 // template or a health check.
 func (s *Service) changedKeys(ctx context.Context, commit kv.Event, add func(string)) error {
 	for _, row := range commit.Deletes {
@@ -132,7 +132,8 @@ func addGroupsWith(v kv.View, template []byte, add func(string)) error {
 	return it.Close()
 }
 
-// reconcile makes at most one commit to the row of a group. That commit triggers the next call.
+// reconcile moves a group one step toward its desired state. It makes at most one commit to the row of a group. That
+// commit triggers the next call.
 func (s *Service) reconcile(ctx context.Context, key string) (controller.Result, error) {
 	g, err := s.Group(ctx, Ref{Account: key[:records.AccountIDLength], Name: key[records.AccountIDLength:]})
 	if errs.KindOf(err) == errs.NotFound {
@@ -169,7 +170,7 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 		return controller.Result{}, err
 	}
 	var r review
-	// The review terminates instances, which must work on a full disk.
+	// The review (one reconciliation pass) may terminate instances, which must work on a full disk.
 	err = s.update(kv.WithReserve(ctx, kv.ReserveHalf), g.Account, func(tx *records.Tx) error {
 		return s.editUnchanged(tx, g, func(e *edit) error {
 			r = inputs

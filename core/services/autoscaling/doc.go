@@ -1,5 +1,6 @@
 // Package autoscaling keeps Auto Scaling groups at their desired capacity, and changes that capacity by policies and
-// schedules. A call only changes the row of a group. The controller then moves the members through their lifecycle:
+// schedules. A call only changes the row of a group. The controller then moves the members (the group's instances)
+// through their lifecycle:
 //
 //	Pending -> Pending:Wait -> Pending:Proceed -> InService        (boot, hooks, registration with balancers)
 //	InService -> Terminating -> Terminating:Wait -> Terminating:Proceed    (draining, hooks, termination)

@@ -112,7 +112,8 @@ func (e *edit) scaleSimply(p *Policy, what string) {
 	e.setDesired(e.clamp(p.adjust(e.Desired, *p.Adjustment)), *cmp.Or(p.Cooldown, &e.DefaultCooldown), what)
 }
 
-// warm returns the capacity that a metric already reflects, and whether further members are on their way there.
+// warm returns the capacity that has finished instance warmup, and whether other members are still warming up. The
+// warmup lasts at least atLeast seconds.
 func (e *edit) warm(p *Policy, atLeast int) (capacity int, warming bool) {
 	warmup := seconds(max(*cmp.Or(p.Warmup, e.DefaultWarmup, &e.DefaultCooldown), atLeast))
 	n := e.capacity(func(m *Member) bool { return m.inService() && e.now.Sub(m.Since) >= warmup })
@@ -142,9 +143,10 @@ func (e *edit) scaleByStep(p *Policy, breach float64, what string) error {
 	return nil
 }
 
-// track sets the capacity at which a metric would be at its target, if load is shared evenly.
+// track applies a target tracking policy. It sets the capacity at which a metric would be at its target, if load is
+// shared evenly.
 func (e *edit) track(p *Policy, value float64, high bool, others *proposals, what string) {
-	settle := 2 * p.Tracking.Period // until a whole datapoint is from after a change
+	settle := 2 * p.Tracking.Period // long enough for one complete datapoint after a capacity change
 	capacity, warming := e.warm(p, settle)
 	if e.Desired == 0 {
 		capacity = 1
@@ -157,10 +159,12 @@ func (e *edit) track(p *Policy, value float64, high bool, others *proposals, wha
 	}
 }
 
-// proposalLife is longer than the time between two actions of an alarm.
+// proposalLife is how long a scale-in proposal stays valid. It exceeds the interval at which an alarm repeats its
+// action.
 const proposalLife = 90 * time.Second
 
-// proposals remembers to which capacity policies would scale in. A new coordinator learns that from the next actions.
+// proposals holds the capacity that each target tracking policy would scale in to. It is kept in memory only; a new
+// coordinator rebuilds it from the next alarm actions.
 type proposals struct {
 	mu       sync.Mutex
 	byPolicy map[string]proposal

@@ -24,8 +24,8 @@ const CapacityMetric = "GroupInServiceCapacity"
 type Prediction struct {
 	Target                  float64         // target value of the scaling metric
 	Load, Scaling, Capacity []metric.Query  // each has one result; Load is only shown
-	Scales                  bool            // otherwise there is only a forecast
-	Ahead                   int             // seconds
+	Scales                  bool            // false in forecast-only mode
+	Ahead                   int             // SchedulingBufferTime, in seconds
 	Headroom                *int            // if set, the group's maximum rises to this percentage above the forecast
 	Description             json.RawMessage // for the front end
 

@@ -46,7 +46,8 @@ type Group struct {
 
 	Notifications []Notification `json:",omitempty"` // sorted by topic
 
-	// Members holds the oldest first. They have rows of their own, unless MembersVersion is empty.
+	// Members holds the group's instances, oldest first. They are stored in separate rows, unless MembersVersion is
+	// empty.
 	Members        []*Member `json:",omitempty"`
 	MembersVersion string    // random; changes with any member
 
@@ -75,9 +76,9 @@ type Settings struct {
 	CapacityType string       `json:",omitempty"` // unit of the group's sizes: units, vcpu or memory-mib
 	MaxLifetime  int          `json:",omitempty"` // 0 means none
 	Maintenance  *Maintenance `json:",omitempty"`
-	BalancedOnly bool         `json:",omitempty"` // no zone takes the launches that another refuses
+	BalancedOnly bool         `json:",omitempty"` // do not fall back to another zone when a launch fails
 
-	// These are about events that do not happen here, and are only shown.
+	// These settings concern events that never occur in Aureole. They are stored and returned, but have no effect.
 	CapacityRebalance, ZonalShift *bool   `json:",omitempty"`
 	ImpairedZone                  *string `json:",omitempty"`
 }
@@ -92,7 +93,7 @@ type Source struct {
 type Launcher struct {
 	Source
 	iam.Author
-	Checked     string `json:",omitempty"` // the number of the template's version that has last passed a check
+	Checked     string `json:",omitempty"` // the launch template version that last passed checkVersion
 	Unversioned bool   `json:",omitempty"` // Version is $Default because the request had none
 	Mixed       *Mixed `json:",omitempty"`
 }
@@ -146,13 +147,13 @@ type memberFields struct {
 	Protected bool   `json:",omitempty"`
 	Unhealthy string `json:",omitempty"` // the health check that marked the member unhealthy
 	Outdated  bool   `json:",omitempty"` // a refresh or maintenance has to replace the member
-	Extra     bool   `json:",omitempty"` // the member balances the zones, and replaces another when it is ready
+	Extra     bool   `json:",omitempty"` // launched for zone rebalancing; replaces another member when ready
 	Ending    bool   `json:",omitempty"` // the instance is shutting down
 	Activity  uint64 `json:",omitempty"` // the number of its unfinished activity
 
 	Weight   int    `json:",omitempty"` // its capacity; 0 in a group without weights
 	Spot     bool   `json:",omitempty"`
-	Warm     string `json:",omitempty"` // if it belongs to the warm pool, the WarmPool.State that it gets
+	Warm     string `json:",omitempty"` // target WarmPool.State, if the member is in the warm pool
 	Reused   bool   `json:",omitempty"` // it enters the warm pool instead of being terminated
 	FromPool bool   `json:",omitempty"` // its current activity takes it out of the warm pool
 	Starting bool   `json:",omitempty"` // it has left the warm pool, and its instance may still be stopped

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// memoLife is the age at which a group reads all its instances again.
+// memoLife is how long a group's cached health results are valid.
 const memoLife = time.Minute
 
-// healthMemo remembers which instances have passed EC2's checks and have not changed since, so that the review of a
-// large group reads only the others. Its keys are those of the controller.
+// healthMemo caches which instances have passed EC2's health checks and have not changed since, so that a review (a
+// reconciliation pass) of a large group reads only the others. It is keyed by account ID plus group name.
 type healthMemo struct {
 	mu     sync.Mutex
 	groups map[string]*groupHealth

@@ -142,6 +142,8 @@ func (s *Service) changeAction(ctx context.Context, ref Ref, a Action, f func(*e
 	})
 }
 
+// complete applies a lifecycle action's result. CONTINUE ends the wait for that hook. ABANDON fails a pending launch,
+// or lets a termination skip its remaining hooks.
 func (e *edit) complete(m *Member, hook, result, whyAbandoned string) {
 	switch {
 	case result == resultContinue:

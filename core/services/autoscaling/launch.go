@@ -35,7 +35,8 @@ const (
 	launching   = "Launching a new EC2 instance"
 )
 
-// errChanged means that a group was written after the controller had read it. That commit causes another review.
+// errChanged means that a group was written after the controller had read it. That commit causes another
+// reconciliation.
 var errChanged = errors.New("autoscaling: the group has changed since it was read")
 
 // pin resolves a source to its launch template's ID and name, and to a concrete version number.
@@ -48,7 +49,7 @@ func (s *Service) pin(ctx context.Context, account string, src Source) (Source, 
 	return Source{TemplateID: t.ID, TemplateName: t.Name, Version: strconv.FormatInt(version.Number, 10)}, err
 }
 
-// request returns the launch of one instance for a group.
+// request returns the request that launches one instance for a group.
 func (s *Service) request(
 	ctx context.Context, g *Group, caller ec2policy.Caller, src choice, in Subnet,
 ) (launch.Request, error) {
@@ -89,7 +90,8 @@ func (s *Service) request(
 }
 
 func (s *Service) recordSpot(tx *records.Tx, l *launch.Launch, made []*records.Instance) error {
-	if l.Input.Spot != nil && l.Input.Spot.Persistent { // the request would replace what the group terminates
+	// A persistent request would relaunch instances that the group terminates.
+	if l.Input.Spot != nil && l.Input.Spot.Persistent {
 		return Invalid("Auto Scaling only supports the 'one-time' Spot instance type.")
 	}
 	return s.cfg.RecordSpot(tx, l, made)
@@ -98,7 +100,7 @@ func (s *Service) recordSpot(tx *records.Tx, l *launch.Launch, made []*records.I
 // growth is a decision to launch.
 type growth struct {
 	count int    // in capacity units
-	zone  string // only for an instance that balances the zones
+	zone  string // set only for zone rebalancing
 	spot  bool   // with zone: the market of the member that the instance replaces
 	warm  bool   // for the warm pool
 	cause string
@@ -143,14 +145,16 @@ func (s *Service) grow(ctx context.Context, g *Group, want growth) error {
 	return err
 }
 
-// isInterruption reports whether an error says nothing about the launch itself.
+// isInterruption reports whether a launch was interrupted by a conflict, a cancellation or an outage, rather than
+// refused.
 func isInterruption(err error) bool {
 	return errors.Is(err, errChanged) || errs.KindOf(err) == errs.Canceled ||
 		errs.KindOf(err) == errs.Unavailable && errs.ReasonOf(err) != records.Unavailable &&
 			errors.Unwrap(err) != nil
 }
 
-// trySubnets returns nil after the first launch that succeeds, or else the error of the emptiest zone.
+// trySubnets attempts the launch in each of the group's subnets, emptiest zone first. It returns nil after the first
+// launch that succeeds, or else the error of the emptiest zone.
 func (s *Service) trySubnets(ctx context.Context, g *Group, want growth) (failure error) {
 	choices, err := s.choices(ctx, g.Account, g.launcher())
 	if err != nil {
@@ -200,7 +204,8 @@ func (s *Service) trySubnets(ctx context.Context, g *Group, want growth) (failur
 	return failure
 }
 
-// launchUpTo launches at most n instances. It halves their number, because a quota refuses a launch as a whole.
+// launchUpTo launches at most n instances. After a quota error it retries with half as many, because a quota refuses a
+// launch as a whole.
 func (s *Service) launchUpTo(ctx context.Context, r launch.Request, n int) (err error) {
 	for n = min(n, maxLaunch); n > 0; n /= 2 {
 		r.Parameters["MaxCount"] = strconv.Itoa(n)
@@ -221,7 +226,7 @@ func countForZone(subnets []Subnet, counts map[string]int, wanted int) int {
 	return after[subnets[0].Zone] - counts[subnets[0].Zone]
 }
 
-// recorder adds launched instances to a group, in the commit of that launch.
+// recorder returns a callback that adds launched instances to a group, in the commit of that launch.
 func (s *Service) recorder(g *Group, src Source, want growth, afterRefusal bool) launch.Recorder {
 	return func(tx *records.Tx, l *launch.Launch, made []*records.Instance) error {
 		return s.editUnchanged(tx, g, func(e *edit) error {

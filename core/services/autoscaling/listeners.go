@@ -9,8 +9,8 @@ import (
 // listeners describes which groups use the health checks of a target group.
 type listeners struct {
 	mu     sync.Mutex
-	rows   map[string][]string        // keyed by the controller's key: the rows with the results of health checks
-	groups map[string]map[string]bool // the reverse
+	rows   map[string][]string        // keys of the health check result rows, by account ID plus group name
+	groups map[string]map[string]bool // the reverse index: groups by row key
 }
 
 // set replaces the rows that a group listens to. Call it before reading those rows.

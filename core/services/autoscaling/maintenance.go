@@ -53,7 +53,7 @@ func (r *review) hasExpired(m *Member) bool {
 }
 
 // maintain replaces members that are too old or unhealthy, and returns the capacity that the group may have beyond its
-// desired capacity. It waits for the end of a refresh.
+// desired capacity. It does nothing during an instance refresh.
 func (r *review) maintain() (surge int) {
 	if r.refresh() != nil {
 		return 0
@@ -71,8 +71,8 @@ func (r *review) maintain() (surge int) {
 	return min(staying, most-r.Desired)
 }
 
-// replace terminates outdated members, of whose capacity at most spare is in service. It returns the capacity that has
-// to stay.
+// replace terminates the members in old, but takes at most spare capacity units out of service. It returns the capacity
+// of the members that have to stay for now.
 func (r *review) replace(old []*Member, spare int, reason string) (staying int) {
 	for _, m := range old {
 		if m.inService() {

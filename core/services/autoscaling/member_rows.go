@@ -26,7 +26,7 @@ type memberCache struct {
 
 type cachedMembers struct {
 	members  []*Member
-	previous string // version, which readers need until the commit of this one
+	previous string // the previous version, which readers need until this one is committed
 }
 
 func newMemberCache() *memberCache {

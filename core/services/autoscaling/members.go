@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
 )
 
-// maxNamed limits the instances that one call names.
+// maxNamed limits the number of instance IDs in one API call.
 const maxNamed = 100
 
 func (e *edit) add(i *records.Instance, description, cause string) *Member {
@@ -51,7 +51,7 @@ func (e *edit) abandon(m *Member, status, message string) {
 	e.Retry.BackOff()
 }
 
-// setGroup writes the name of its group, or none, to an instance and its tags.
+// setGroup records the group name in an instance and its tags. An empty name removes it.
 func (e *edit) setGroup(i *records.Instance, name string) error {
 	i.Fleet = ""
 	if name != "" {

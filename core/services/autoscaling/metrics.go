@@ -57,7 +57,7 @@ type gauges struct {
 	recorder *metric.Recorder
 
 	mu      sync.Mutex
-	byGroup map[string][]metric.Value // keyed by the controller's key
+	byGroup map[string][]metric.Value // keyed by account ID plus group name
 	stop    func()                    // nil until a group has metrics
 }
 

@@ -18,11 +18,11 @@ const (
 	maxOverrides, maxRequirements, maxWeight = 40, 4, 999 // as in AWS
 	// maxCandidates limits how many instance types that match the requirements are tested with a dry run.
 	maxCandidates = 25
-	// maxDryRuns limits the choices of a group times its subnets.
+	// maxDryRuns limits the product of a group's launch choices and its subnets.
 	maxDryRuns = 500
 )
 
-// Mixed is a mixed instances policy. Its template is that of its Launcher.
+// Mixed is a mixed instances policy. It uses the launch template of the enclosing Launcher.
 type Mixed struct {
 	Overrides []Override // never empty once stored; a zero override stands for the template itself
 
@@ -40,7 +40,7 @@ type Override struct {
 	Requirements *instancetype.Requirements `json:",omitempty"`
 	Description  json.RawMessage            `json:",omitempty"` // description of Requirements, for the front end
 	// Selected is the type that meets the requirements of the override or of its template. It is set when the group is
-	// configured, so that the group launches no type that its author has not been allowed.
+	// configured, so that the group launches no type that its author is not permitted to launch.
 	Selected string `json:",omitempty"`
 }
 
@@ -63,7 +63,7 @@ func (x *Mixed) check() error {
 			"capacity-optimized-prioritized", "price-capacity-optimized"}, x.SpotStrategy))
 }
 
-// uses reports whether the policy ever launches in a market.
+// uses reports whether the policy ever launches Spot Instances or, if spot is false, On-Demand Instances.
 func (x *Mixed) uses(spot bool) bool {
 	if spot {
 		return x.OnDemandPercent < 100
@@ -88,13 +88,13 @@ func (l *Launcher) templates() []*Launcher {
 	return all
 }
 
-// choice is one way to launch.
+// choice is one launch option: a launch template or configuration, an instance type, and a market (Spot or On-Demand).
 type choice struct {
-	Source                        // pinned
+	Source                        // resolved to a concrete template version
 	from        *Launcher         // one of Launcher.templates
 	kind, image string            // instance type and image, if they override the source's
 	market      launch.Parameters // nil to use the source's market options
-	reservation launch.Parameters // likewise
+	reservation launch.Parameters // nil to use the source's Capacity Reservation options
 }
 
 func (c choice) spot() bool { return len(c.market) > 0 }

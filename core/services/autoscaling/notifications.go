@@ -32,7 +32,7 @@ const (
 	timeLayout = "2006-01-02T15:04:05.000Z"
 )
 
-// NotificationTypes returns the events of which a group can tell a topic.
+// NotificationTypes returns the event types that an Auto Scaling group can publish to an SNS topic.
 func NotificationTypes() []string {
 	return []string{launchEvent, launchEvent + "_ERROR", terminateEvent, terminateEvent + "_ERROR", testEvent}
 }
@@ -45,7 +45,8 @@ type Notification struct {
 
 func (n Notification) name() string { return n.Topic }
 
-// noticeTable holds the messages that are yet to be sent, by random names. The commit of an event writes them.
+// noticeTable is an outbox of unsent messages, keyed by random names. Each message is written in the same commit as its
+// event.
 var noticeTable = table.Table[notice]{Prefix: "scale.n", NoAuthority: true}
 
 type notice struct {
@@ -96,7 +97,7 @@ func (s *Service) senderOf(ctx context.Context, n *notice, group string) (iam.Pr
 	return session.Principal, err
 }
 
-// sendTest sends the message by which AWS checks a new target.
+// sendTest sends a test notification to verify a new target, as AWS does.
 func (s *Service) sendTest(ctx context.Context, g *Group, target, role string) error {
 	err := s.send(ctx, g.newNotice(target, role, "test notification", map[string]any{"Event": testEvent}))
 	if err == nil || errs.OfServer(err) {
@@ -107,7 +108,7 @@ func (s *Service) sendTest(ctx context.Context, g *Group, target, role string) e
 		errs.Clip(cmp.Or(role, RoleARN(g.Account, g.RoleSuffix))))
 }
 
-// sendNotice is the function Reconcile for a row of noticeTable.
+// sendNotice sends a queued message and deletes it from noticeTable. Temporary failures are retried for noticeLife.
 func (s *Service) sendNotice(ctx context.Context, key string) (result controller.Result, err error) {
 	account, name := key[:records.AccountIDLength], key[records.AccountIDLength:]
 	n, err := noticeTable.Get(s.cfg.Records.Latest(ctx), account, name)
@@ -147,7 +148,7 @@ func (s *Service) DeleteNotification(ctx context.Context, ref Ref, name string) 
 	})
 }
 
-// announceActivities tells the group's topics of the launches and terminations that have just ended.
+// announceActivities queues SNS notifications for the launches and terminations that have just finished.
 func (e *edit) announceActivities() error {
 	for number, o := range e.progress {
 		if len(e.Notifications) == 0 || !isFinal(o.status) || number <= expired(e.lastStored) {

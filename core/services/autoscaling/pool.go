@@ -20,7 +20,7 @@ const poolRunning, poolStopped, poolHibernated = "Running", "Stopped", "Hibernat
 // WarmPool configures a pool of pre-initialized instances for faster scale-out.
 type WarmPool struct {
 	Min         int
-	MaxPrepared *int   // the size of the pool and the desired capacity together; nil or -1 means the group's maximum
+	MaxPrepared *int   // MaxGroupPreparedCapacity: pool size plus desired capacity; nil or -1 means the group's maximum
 	State       string // Running, Stopped or Hibernated
 	Reuse       *bool  // scale-in returns members to the pool
 	Deleting    bool
@@ -49,7 +49,7 @@ func (s *Service) PutPool(ctx context.Context, caller ec2policy.Caller, ref Ref,
 		size := max(e.Pool.Min, opt.Value(e.Pool.MaxPrepared))
 		err := cmp.Or(checkCount("instances in its warm pool", size, MaxCapacity), e.checkWaits(size),
 			e.checkCombination(&e.Launcher), e.checkCombination(e.launcher()))
-		if err != nil || e.poolSize() == 0 { // a pool can be emptied whatever has become of the template
+		if err != nil || e.poolSize() == 0 { // emptying a pool must work even if the launch template is no longer valid
 			return err
 		}
 		return asInvalid("", s.checkPool(ctx, e.Group, caller))
@@ -116,7 +116,8 @@ func (g *Group) poolSize() int {
 	return max(g.Pool.Min, prepared-g.Desired)
 }
 
-// takeFromPool brings up to n members of the warm pool into the emptiest zones, and returns how many more are needed.
+// takeFromPool moves up to n instances from the warm pool into the group, emptiest zone first, and returns how many
+// more are needed.
 func (r *review) takeFromPool(n int, cause string) int {
 	zones, counts := r.Zones(), r.perZone()
 	ready := r.members(func(m *Member) bool { return m.State == InPool && m.fitsPool(zones) })
@@ -135,14 +136,15 @@ func (m *Member) fitsPool(zones []string) bool {
 	return !m.Outdated && m.Unhealthy == "" && slices.Contains(zones, m.Zone)
 }
 
-// scalePool is like scale for the warm pool. The launches of the group come first.
+// scalePool terminates excess warm pool instances, or plans a launch if there are too few. Launches for the group
+// itself take priority.
 func (r *review) scalePool() {
 	if r.Pool == nil {
 		return
 	}
 	zones, lack := r.Zones(), r.poolSize()
 	cause := r.because("the warm pool was adjusted to a size of %d", lack)
-	awaited := max(0, r.Desired-r.count((*Member).active)) // the group has yet to take these
+	awaited := max(0, r.Desired-r.count((*Member).active)) // instances that the group will still take from the pool
 	for _, m := range r.members((*Member).pooled) {
 		if !r.Pool.Deleting && (lack+awaited > 0 && m.fitsPool(zones) || !r.runs(processTerminate)) {
 			lack--
@@ -189,7 +191,8 @@ func (r *review) advanceWarm(m *Member, i *records.Instance) (err error) {
 }
 
 // switchPower starts the instances that leave the warm pool, and stops those that enter it. It may be repeated, since a
-// member keeps its state until its instance shows the result. A member whose instance refuses is replaced.
+// member keeps its state until its instance shows the result. A member whose instance cannot be started or stopped is
+// replaced.
 func (s *Service) switchPower(ctx context.Context, g *Group, members []*Member) error {
 	for _, m := range members[:min(len(members), maxLaunch)] {
 		failure := s.switchOne(ctx, g, m)

@@ -53,12 +53,12 @@ type Refresh struct {
 	Rollback       *Rollback
 
 	Total      int       // the members that were outdated at the start
-	Passed     int       // checkpoints
+	Passed     int       // number of checkpoints passed
 	Resume     time.Time // the end of the pause at a checkpoint, or of the bake time
 	Progressed time.Time
 }
 
-// Rollback describes when and why a refresh turned back.
+// Rollback describes when and why an instance refresh was rolled back.
 type Rollback struct {
 	Progress
 	Reason string
@@ -101,7 +101,8 @@ func (s *Service) StartRefresh(
 				"An Instance Refresh is already in progress and blocks the execution of this Instance Refresh.")
 		}
 		f := &Refresh{Preferences: p, ID: id, Status: inProgress, Start: e.now}
-		if len(e.Refreshes) > 0 && e.Refreshes[0].Desired != nil { // the row of the group stays small
+		// Drop the last refresh's mixed instances policy, to keep the group's row small.
+		if len(e.Refreshes) > 0 && e.Refreshes[0].Desired != nil {
 			e.Refreshes[0].Desired.Mixed = nil
 		}
 		f.Warmup = cmp.Or(p.Warmup, new(e.replacementWarmup()))
@@ -157,7 +158,8 @@ func (f *Refresh) replaces(m *Member) bool {
 		(!m.Protected || f.Protected != "Ignore")
 }
 
-// waitsFor reports whether only the owner can make a member replaceable.
+// waitsFor reports whether the refresh must wait for the user to remove m's scale-in protection or take it out of
+// standby.
 func (f *Refresh) waitsFor(m *Member) bool {
 	return m.Protected && f.Protected == "Wait" || m.standby() && f.Standby == "Wait"
 }
@@ -297,6 +299,7 @@ func (f *Refresh) spared() int {
 	return f.Total - percentOf(f.Total, f.Checkpoints[f.Passed])
 }
 
+// finishStage pauses a refresh at a checkpoint, starts its bake time, or completes it.
 func (r *review) finishStage(f *Refresh) {
 	switch forward := f.Rollback == nil; {
 	case forward && f.Passed+1 < len(f.Checkpoints) && f.spared() > 0:

@@ -12,7 +12,7 @@ const reservationsOnly, reservationsFirst = "capacity-reservations-only", "capac
 // Reservations describes which capacity reservations the On-Demand Instances of a group use.
 type Reservations struct {
 	Preference string   // none, reservationsOnly, reservationsFirst; anything else leaves the choice to the template
-	IDs        []string `json:",omitempty"` // without any, all open reservations
+	IDs        []string `json:",omitempty"` // empty means any open reservation
 }
 
 func (r Reservations) check() error {
@@ -45,7 +45,8 @@ func (r Reservations) attempts() (all []launch.Parameters) {
 	return all
 }
 
-// withReservations returns each choice for each of the attempts. Spot Instances use no reservations.
+// withReservations combines each launch choice with each of the group's Capacity Reservation options. Spot Instances
+// use no reservations.
 func (g *Group) withReservations(choices []choice) (all []choice) {
 	for n, attempt := range g.Reservations.attempts() {
 		for _, c := range choices {

@@ -29,12 +29,12 @@ type review struct {
 	alarm    string // an alarm of the active refresh that is in the state ALARM
 	hosts    map[string]*records.Host
 	healthy  map[string]bool // see healthMemo
-	earliest time.Time       // has certainly passed; zero if clock skew is suspected
+	earliest time.Time       // lower bound on the current time; zero if clock skew is suspected
 
-	terminated []string  // instances
+	terminated []string  // IDs of the instances that this pass terminates
 	switching  []*Member // see switchPower
 	growth     growth
-	again      time.Duration // until there is work that no commit announces; 0 means never
+	again      time.Duration // delay until the next timer-driven review; 0 means none
 }
 
 // due reports whether a time has come. If not, the group is reviewed again at that time.
@@ -143,7 +143,7 @@ func (r *review) shutDown(m *Member, i *records.Instance) error {
 	}
 	r.terminated = append(r.terminated, m.ID)
 	return r.tx.UpdateInstance(m.ID, func(i *records.Instance) error {
-		i.NoTerminate, i.NoStop = false, false // as in AWS, these protect only from calls of EC2
+		i.NoTerminate, i.NoStop = false, false // as in AWS, termination and stop protection apply only to EC2 API calls
 		_, err := i.Terminate(r.tx.Now, false)
 		return err
 	})

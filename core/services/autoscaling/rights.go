@@ -23,7 +23,7 @@ const (
 	roleSubject = "The service-linked role of Auto Scaling"
 )
 
-// linkedRole returns the caller of all launches of a group.
+// linkedRole assumes the service-linked role, with which a group makes all its launches.
 func (s *Service) linkedRole(ctx context.Context, account, suffix string) (ec2policy.Caller, error) {
 	who, err := s.cfg.IAM.LinkedRoles.Assume(ctx, account, ServiceName, suffix)
 	keys := ec2policy.Keys{"aws:requestedregion": {s.cfg.Region}}
@@ -60,7 +60,8 @@ func (s *Service) setRole(ctx context.Context, e *edit, caller ec2policy.Caller,
 	return asInvalid("ServiceLinkedRoleARN is not valid. ", err)
 }
 
-// newLauncher completes a launcher, if the caller may launch all its choices.
+// newLauncher validates and completes the launch settings l. The caller must be authorized to launch every
+// configuration that they allow.
 func (s *Service) newLauncher(ctx context.Context, e *edit, caller ec2policy.Caller, l Launcher) (Launcher, error) {
 	l.Author = caller.Author()
 	if l.Configuration != "" {
@@ -77,7 +78,7 @@ func (s *Service) newLauncher(ctx context.Context, e *edit, caller ec2policy.Cal
 		if err := x.check(); err != nil {
 			return l, err
 		}
-		l.Mixed = new(*x) // the commit may be planned again
+		l.Mixed = new(*x) // copy it, because the transaction may be retried
 		l.Mixed.Overrides = make([]Override, max(len(x.Overrides), 1))
 		copy(l.Mixed.Overrides, x.Overrides)
 	}
@@ -116,7 +117,7 @@ func (s *Service) admitTemplates(ctx context.Context, g *Group, caller ec2policy
 
 // dryRun returns an error unless a caller could launch each choice in each of a group's subnets.
 func (s *Service) dryRun(ctx context.Context, g *Group, caller ec2policy.Caller, all []choice) error {
-	if len(g.Reservations.IDs) > 0 { // the others need no permission of their own
+	if len(g.Reservations.IDs) > 0 { // only targeted Capacity Reservations need a permission of their own
 		all = slices.Concat(all, g.withReservations(all))
 	}
 	err := checkCount("combinations of override, market and subnet", len(all)*len(g.Subnets), maxDryRuns)
@@ -187,7 +188,8 @@ func (s *Service) checkAuthor(ctx context.Context, g *Group, own []choice, autho
 func (l *Launcher) follows() bool { return strings.HasPrefix(l.Version, "$") }
 
 // checkedVersions returns the numbers of the versions that a group may launch now, by their positions in
-// Launcher.templates. A group checks a version at once, so that its author may leave before the next launch.
+// Launcher.templates. A new version is checked right away, so that later launches work even if its author has been
+// deleted by then.
 func (s *Service) checkedVersions(ctx context.Context, g *Group) map[int]string {
 	templates, checked := g.launcher().templates(), map[int]string{}
 	if g.Deleting || !slices.ContainsFunc(templates, (*Launcher).follows) {

@@ -38,7 +38,7 @@ var (
 				opt.Map(g.Tags, func(t Tag) tags.Tag { return t.Tag }))
 		},
 	}
-	memberTable   = table.Table[Member]{Prefix: "scale.m", NoAuthority: true} // by group, colon and instance
+	memberTable   = table.Table[Member]{Prefix: "scale.m", NoAuthority: true} // keyed by GROUP:INSTANCE
 	activityTable = table.Table[Activity]{                                    // by GROUP:NUMBER, newest first
 		Prefix: "scale.a", NoAuthority: true,
 	}
@@ -110,7 +110,7 @@ type edit struct {
 
 	types  *instancetype.Catalogue
 	cache  *memberCache
-	before []byte // the row of the group
+	before []byte // the group's encoded row before the change
 
 	lastStored uint64             // the number of the newest activity before the change
 	added      []*Activity        // activities newer than lastStored

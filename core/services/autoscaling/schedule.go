@@ -43,10 +43,10 @@ func (a *Schedule) recurrence() (func(time.Time) time.Time, error) {
 	}
 	invalid := Invalid("Given recurrence string: %s is invalid", errs.Clip(a.Recurrence))
 	fields := strings.Fields(a.Recurrence)
-	if len(fields) != 5 || strings.ContainsAny(a.Recurrence, "=@") { // extensions of the library
+	if len(fields) != 5 || strings.ContainsAny(a.Recurrence, "=@") { // reject the cron library's syntax extensions
 		return nil, invalid
 	}
-	// The library takes a field without values, and then searches five years for a time that matches.
+	// The library accepts an empty list element, and then searches five years for a time that matches.
 	if slices.Contains(strings.Split(strings.Join(fields, ","), ","), "") {
 		return nil, invalid
 	}

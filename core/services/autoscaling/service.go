@@ -113,7 +113,7 @@ type Update struct {
 	Set  func(*Settings)
 	Role string // the ARN of a service-linked role
 
-	// With any of these, the caller must be allowed the group's launches.
+	// Setting any of these requires the caller to be authorized to launch the group's instances.
 	Launch         func(old Launcher) (Launcher, error) // sets Source and Mixed; must not change what old points to
 	Zones, Subnets []string
 	PlacementGroup *string
@@ -244,7 +244,7 @@ func (s *Service) applyLaunch(ctx context.Context, e *edit, caller ec2policy.Cal
 // maxSubnets limits the subnets of a group, each of which gets a dry run.
 const maxSubnets = 50
 
-// place sets where a group launches.
+// place sets a group's subnets or Availability Zones.
 func (s *Service) place(e *edit, zones, subnets []string) error {
 	nets, err := s.cfg.Records.Network().Account(e.Account)
 	if err != nil {
@@ -290,7 +290,8 @@ func vpcOf(nets *network.Account, g *Group) string {
 	return ""
 }
 
-// resolve returns the sizes that a group would have. New bounds take the desired capacity with them.
+// resolve returns the sizes that a group would have. Unless it is set too, the desired capacity is clamped to the new
+// bounds.
 func (z Sizes) resolve(g *Group) (least, most, desired int, err error) {
 	least, most = *cmp.Or(z.Min, &g.Min), *cmp.Or(z.Max, &g.Max)
 	switch desired = *cmp.Or(z.Desired, new(min(max(g.Desired, least), most))); {

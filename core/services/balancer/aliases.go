@@ -31,7 +31,8 @@ func (s *Service) AliasTargets(ctx context.Context, v kv.View, account string) (
 	})
 }
 
-// HasHealthyTargets reports whether a load balancer has a healthy target, and no group whose targets are all unhealthy.
+// HasHealthyTargets reports whether a load balancer has a healthy target, and no target group whose targets are all
+// unhealthy.
 func HasHealthyTargets(v kv.View, account, id string) (healthy bool, _ error) {
 	b, err := ReadBalancer(v, account, id)
 	if b == nil {

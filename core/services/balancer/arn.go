@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// Kind is the type of a resource in an ARN of ELBv2.
+// Kind is the type of a resource in an ELBv2 ARN.
 type Kind string
 
 // The kinds.
@@ -56,7 +56,7 @@ func (tx *Tx) BalancerARN(id string) string {
 	return tx.ARN("loadbalancer", id)
 }
 
-// Find returns the resource with an ARN of ELBv2, which must be of the given kind unless that is empty. A resource has
+// Find returns the resource with an ELBv2 ARN, which must be of the given kind unless that is empty. A resource has
 // only one spelling of its ARN. The error has the kind errs.Invalid or errs.NotFound.
 func (tx *Tx) Find(kind Kind, arn string) (r Resource, err error) {
 	_, path := iam.SplitARN(arn)

@@ -10,10 +10,10 @@ import (
 // The defaults of Listener.IdleSeconds and Attributes.KeepAliveSeconds.
 const DefaultIdleSeconds, DefaultKeepAliveSeconds = 350, 3600
 
-// The headers that tell a target about the TLS of the client.
+// The headers that tell a target the client's TLS version and cipher suite.
 const TLSVersionHeader, TLSCipherHeader = "x-amzn-tls-version", "x-amzn-tls-cipher-suite"
 
-// Threshold is the least number and the least percentage of healthy targets.
+// Threshold is the minimum count and percentage of healthy targets.
 type Threshold struct {
 	Count   int // 0 means 1; may be Off
 	Percent int

@@ -15,19 +15,19 @@ type OIDC struct {
 
 	ClientID, Scope, Cookie string
 	SessionSeconds          int64
-	Parameters              map[string]string `json:",omitempty"` // further ones for AuthorizationURL
+	Parameters              map[string]string `json:",omitempty"` // extra query parameters for AuthorizationURL
 	Unauthenticated         string            // what happens without a session: authenticate, allow or deny
 	Order                   int               // as specified by the user
 }
 
-// JWT admits the requests whose bearer token an issuer has signed.
+// JWT is an action that admits only requests with a bearer token signed by Issuer.
 type JWT struct {
 	Issuer, KeysURL string
 	Claims          []Claim
 	Order           int // as specified by the user
 }
 
-// Claim is a claim of a token that must have all of some values.
+// Claim is a JWT claim that must contain all of Values.
 type Claim struct {
 	Name   string
 	Format string // single-string, string-array or space-separated-values
@@ -82,7 +82,8 @@ func (j *JWT) check() error {
 	return Join(checkProviderURLs(j.KeysURL), checkCount(ValidationError, "claims", len(j.Claims), maxClaims))
 }
 
-// SetClientSecret seals the secret for the OIDC of a load balancer's rule.
+// SetClientSecret encrypts and sets a rule's OIDC client secret. It also creates the load balancer's SealedSeed if
+// there is none.
 func (tx *Tx) SetClientSecret(b *Balancer, r *Rule, secret iam.Secret) error {
 	if !consistsOf(secret.Reveal(), maxProviderText, printable) {
 		return Invalid("The client secret must have 1 to %d printable ASCII characters", maxProviderText)
@@ -95,8 +96,8 @@ func (tx *Tx) SetClientSecret(b *Balancer, r *Rule, secret iam.Secret) error {
 	return nil
 }
 
-// Open opens a secret of the load balancer. On a compute-only node, it succeeds only while the load balancer is placed
-// there.
+// Open decrypts one of the load balancer's secrets. On a compute-only node, it succeeds only while the load balancer is
+// placed there.
 func (b *Balancer) Open(sealer *iam.Sealer, sealed []byte) (iam.Secret, error) {
 	return sealer.Open(string(BalancerRow(b.Account, b.ID)), sealed)
 }

@@ -54,7 +54,8 @@ func (tx *Tx) BalancerNamed(name string) (*Balancer, error) {
 	return b, err
 }
 
-// Classic returns a classic load balancer with its group. If there is none, the reason is BalancerNotFound.
+// Classic returns a classic load balancer with its implicit target group. If there is none, the reason is
+// BalancerNotFound.
 func (tx *Tx) Classic(name string) (r Resource, err error) {
 	if checkName("", name) == nil {
 		r.Balancer, err = tx.balancer(Classic.Prefix() + name)
@@ -66,8 +67,8 @@ func (tx *Tx) Classic(name string) (r Resource, err error) {
 	return r, err
 }
 
-// Balancers returns, only for reading, at most limit application and network load balancers whose names sort after a
-// name. next is the value of after for the next page, or "".
+// Balancers returns a read-only page of up to limit Application and Network Load Balancers whose names are greater than
+// after. next is the value of after for the next page, or "".
 func (tx *Tx) Balancers(after string, limit int) (page []*Balancer, next string, err error) {
 	return list(tx, &balancerTable, rowName(Application.Prefix()), after, limit)
 }
@@ -99,8 +100,8 @@ func (tx *Tx) NewBalancer(t Type, name string, internal bool) (*Balancer, error)
 	return b, nil
 }
 
-// CreateBalancer adds a load balancer that has its subnets, and returns it. If the account has a load balancer with the
-// same name and settings, CreateBalancer returns that load balancer instead.
+// CreateBalancer adds a load balancer whose subnets are already set, and returns it. If the account has a load balancer
+// with the same name and settings, CreateBalancer returns that load balancer instead.
 func (tx *Tx) CreateBalancer(b *Balancer) (*Balancer, error) {
 	if group := tx.defaultSecurityGroup(b.Type, b.VPC); len(b.Groups) == 0 && group != "" {
 		b.Groups = []string{group}

@@ -103,6 +103,8 @@ func (tx *Tx) DeleteGroup(g *TargetGroup) error {
 	return nil
 }
 
+// planGroup validates a target group change and updates the count for the target quota. It discards the health check
+// results if the group is deleted or its load balancer changes. old or g may be nil.
 func (tx *Tx) planGroup(old, g *TargetGroup) error {
 	tx.addedTargets += g.countedTargets() - old.countedTargets()
 	if old != nil && (g == nil || g.Balancer != old.Balancer) {

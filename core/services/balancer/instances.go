@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// onGroup returns a transaction that calls f with the group that ref names: see [Service.Lookup].
+// onGroup returns a transaction function that calls f with the target group that ref names: see [Service.Lookup].
 func onGroup(ref string, f func(*Tx, *TargetGroup) error) func(*Tx) error {
 	return func(tx *Tx) (err error) {
 		var r Resource
@@ -31,8 +31,8 @@ func (s *Service) Lookup(ctx context.Context, account, ref string) (found *Targe
 	return found, err
 }
 
-// RegisterInstances registers instances on the port of a group. It omits instances that are not in the group's VPC,
-// such as terminated ones. It is idempotent.
+// RegisterInstances registers instances with a target group, on its default port. It omits instances that are not in
+// the group's VPC, such as terminated ones. It is idempotent.
 func (s *Service) RegisterInstances(ctx context.Context, account, ref string, instances []string) error {
 	return s.Update(ctx, account, onGroup(ref, func(tx *Tx, g *TargetGroup) error {
 		var targets []TargetID
@@ -47,7 +47,7 @@ func (s *Service) RegisterInstances(ctx context.Context, account, ref string, in
 	}))
 }
 
-// DeregisterInstances begins the draining of instances on the port of a group. It is idempotent.
+// DeregisterInstances starts draining instances from a target group's default port. It is idempotent.
 func (s *Service) DeregisterInstances(ctx context.Context, account, ref string, instances []string) error {
 	return s.Update(ctx, account, onGroup(ref, func(tx *Tx, g *TargetGroup) error {
 		var targets []TargetID
@@ -58,7 +58,8 @@ func (s *Service) DeregisterInstances(ctx context.Context, account, ref string, 
 	}))
 }
 
-// InstanceHealth returns the states of the targets on the port of a group, by instance. Drained targets are absent.
+// InstanceHealth returns the states of the targets on a target group's default port, by instance. Drained targets are
+// absent.
 func (s *Service) InstanceHealth(ctx context.Context, account, ref string) (map[string]string, error) {
 	states := map[string]string{}
 	return states, s.View(ctx, account, onGroup(ref, func(tx *Tx, g *TargetGroup) error {

@@ -13,12 +13,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Listeners name a certificate by a reference, which is its ID in IAM or in ACM. Unlike the ARN, the ID of a server
-// certificate stays when the certificate is renamed.
+// isImported reports whether ref names an ACM certificate rather than an IAM server certificate. Listeners refer to
+// certificates by ID, because a server certificate's ARN changes when it is renamed.
 
 func isImported(ref string) bool { return strings.Contains(ref, "-") }
 
-// serverCertificate returns the wanted certificate of IAM, or the zero value.
+// serverCertificate returns the first IAM server certificate that satisfies wanted, or the zero value.
 func (tx *Tx) serverCertificate(wanted func(iam.StoredCertificate) bool) (_ iam.StoredCertificate, err error) {
 	if tx.serverCertificates == nil {
 		tx.serverCertificates, err = iam.ReadServerCertificates(tx.view, tx.account)
@@ -73,7 +73,7 @@ func (b *Balancer) certificates() (refs []string) {
 	return slices.Compact(refs)
 }
 
-// linkCertificates records for certificates whether a load balancer uses them.
+// linkCertificates updates each certificate's list of users when a load balancer changes from old to b.
 func (tx *Tx) linkCertificates(old, b *Balancer) error {
 	before, after := old.certificates(), b.certificates()
 	for _, ref := range slices.Concat(before, after) {
@@ -132,7 +132,7 @@ func (s *Service) HostNeedsKey(ctx context.Context, host, sealContext string, se
 			return err
 		}
 		ref, imported := strings.CutPrefix(sealContext, CertificateRowPrefix+account)
-		if !imported { // all server certificates of an account have the same context
+		if !imported { // all server certificates of an account have the same encryption context
 			c, err := tx.serverCertificate(func(c iam.StoredCertificate) bool {
 				return c.SealContext == sealContext && bytes.Equal(c.SealedKey, sealed)
 			})

@@ -10,11 +10,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ObservedRowPrefix is the prefix of the keys of the rows with the results of health checks. A group has one such row,
-// which one host of its load balancer writes when a result changes.
+// ObservedRowPrefix is the key prefix of the rows with health check results. Each target group has one such row, which
+// one of its load balancer's hosts writes when a result changes.
 const ObservedRowPrefix = "elb.h"
 
-// ObservedRow returns the key of the row with the results of a group's health checks.
+// ObservedRow returns the key of the row with a target group's health check results.
 func ObservedRow(account, group string) []byte { return observedTable.Key(account, rowName(group)) }
 
 var observedTable = table.Table[[]Observation]{Prefix: ObservedRowPrefix, Hosts: true, NoAuthority: true}

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// The types of the policies of classic load balancers, and their attributes.
+// Classic Load Balancer policy types and attribute names.
 const (
 	AppCookiePolicy      = "AppCookieStickinessPolicyType"
 	BalancerCookiePolicy = "LBCookieStickinessPolicyType"
@@ -23,10 +23,10 @@ const (
 	cipherOrder     = "Server-Defined-Cipher-Order"
 )
 
-// PolicyType describes a type of policies.
+// PolicyType describes a Classic Load Balancer policy type.
 type PolicyType struct {
 	Name, Description string
-	Attributes        []Pair // the names, each with String, Long or Boolean
+	Attributes        []Pair // attribute names and their types: String, Long or Boolean
 	Required          bool   // the only attribute must be given
 }
 
@@ -47,7 +47,7 @@ func PolicyTypes() []PolicyType {
 	}
 }
 
-// PolicyTypeNamed returns a type of policies. If there is none, the reason is PolicyTypeNotFound.
+// PolicyTypeNamed returns the named policy type. If there is none, the reason is PolicyTypeNotFound.
 func PolicyTypeNamed(name string) (t PolicyType, err error) {
 	if t = first(PolicyTypes(), func(t PolicyType) bool { return t.Name == name }); t.Name == "" {
 		err = notFound("PolicyTypeNotFound", "The policy type '%s' is not supported", name)

@@ -53,12 +53,13 @@ type Balancer struct {
 	Reimports  int  `json:",omitempty"` // grows when a certificate of a listener gets new content
 	Tags       Tags `json:",omitempty"`
 
-	// SealedSeed is the secret from which the keys of sign-ins follow. It is made for the first action with OIDC.
+	// SealedSeed is the encrypted secret from which the OIDC authentication keys are derived. It is created with the
+	// first OIDC action.
 	SealedSeed []byte `json:",omitempty"`
 
 	// The policies of a classic load balancer. Their effects are copied to the listeners.
 	Policies        []Policy         `json:",omitempty"`
-	BackendPolicies map[int][]string `json:",omitempty"` // names, by the port of the instances
+	BackendPolicies map[int][]string `json:",omitempty"` // policy names, by instance port
 }
 
 // Name returns the name that the owner chose.
@@ -100,7 +101,7 @@ func nameIn(id string) string {
 type Subnet struct {
 	ID, Zone   string
 	Address    netip.Addr `json:",omitzero"`  // the private address that the owner asked for, if any
-	IPv6       netip.Addr `json:",omitzero"`  // likewise
+	IPv6       netip.Addr `json:",omitzero"`  // the IPv6 address that the owner asked for, if any
 	Allocation string     `json:",omitempty"` // the Elastic IP that the owner asked for, if any
 }
 
@@ -109,7 +110,7 @@ type Attributes struct {
 	DeletionProtection bool
 	// CrossZone lets each address of the load balancer use the targets of all its zones, instead of those of one zone.
 	CrossZone   bool
-	IdleSeconds int // after which the proxy closes a connection without traffic
+	IdleSeconds int // idle timeout for proxied connections
 	AccessLog   AccessLog
 
 	// For HTTP and HTTPS listeners.
@@ -130,7 +131,7 @@ type Attributes struct {
 	// DenyGateway is true or false, or empty for the default: see [Balancer.DeniesGateway].
 	DenyGateway string `json:",omitempty"`
 
-	// Hints about services that do not exist here.
+	// These settings concern AWS services that Aureole lacks. They are stored, but have no effect.
 	WAFFailOpen, ZonalShift bool   `json:",omitempty"`
 	PrivateLinkRules        string `json:",omitempty"`
 }
@@ -177,7 +178,7 @@ type Listener struct {
 	// For the application type. The maps are by the name of a header, in lower case.
 	ResponseHeaders map[string]string `json:",omitempty"` // the values that all responses get
 	RenamedHeaders  map[string]string `json:",omitempty"` // other names for the headers that describe TLS
-	NoServerHeader  bool              `json:",omitempty"` // a hint: the load balancer never adds that header
+	NoServerHeader  bool              `json:",omitempty"` // no effect: the load balancer never adds a Server header
 
 	Backend *Backend `json:",omitempty"` // only for the classic type
 	Tags    Tags     `json:",omitempty"`
@@ -215,8 +216,8 @@ type Rule struct {
 	Conditions []Condition
 	Action     Action
 	Transforms []Transform `json:",omitempty"`
-	// SealedSecret is the client secret for Action.OIDC. Like the seed, its context is the key of the load balancer's
-	// row.
+	// SealedSecret is the encrypted client secret for Action.OIDC. As for Balancer.SealedSeed, its encryption context
+	// is the key of the load balancer's row.
 	SealedSecret []byte `json:",omitempty"`
 	Tags         Tags   `json:",omitempty"`
 }
@@ -249,7 +250,7 @@ type Action struct {
 	Response      *FixedResponse  `json:",omitempty"`
 	Order         int             `json:",omitempty"` // as specified by the user
 
-	// A request must first pass at most one of these.
+	// Optional authentication that a request must pass first. At most one of these is set.
 	OIDC *OIDC `json:",omitempty"`
 	JWT  *JWT  `json:",omitempty"`
 
@@ -297,7 +298,7 @@ type TargetGroup struct {
 
 	DrainSeconds     int  // the deregistration delay
 	SkipDraining     bool // a classic load balancer has draining turned off
-	CloseAfterDrain  bool // network type: the flows to a target end with its draining
+	CloseAfterDrain  bool // Network Load Balancer: close a target's connections when draining ends
 	ProxyProtocol    bool // version 2, for TCP and TLS
 	HideClient       bool // for TCP and TLS: the targets see the address of the load balancer
 	LeastOutstanding bool // the target with the fewest open requests is chosen, instead of round robin
@@ -306,11 +307,12 @@ type TargetGroup struct {
 
 	Random           bool   `json:",omitempty"` // targets are chosen at random, instead of round robin
 	AvoidAnomalies   bool   `json:",omitempty"` // with Random: a target gets fewer requests the more of them fail
-	SlowStartSeconds int    `json:",omitempty"` // for how long the share of a target grows once it is healthy
-	CrossZone        string `json:",omitempty"` // true or false; empty means as the load balancer says
+	SlowStartSeconds int    `json:",omitempty"` // time over which a newly healthy target ramps up to its full share
+	CrossZone        string `json:",omitempty"` // true or false; empty means the load balancer's setting
 	// healthy-target threshold below which unhealthy targets get traffic too
-	FailOpen    Threshold `json:",omitzero"`
-	DNSFailover Threshold `json:",omitzero"` // below which the address of a zone leaves DNS
+	FailOpen Threshold `json:",omitzero"`
+	// Healthy-target threshold below which a zone's address is removed from DNS.
+	DNSFailover Threshold `json:",omitzero"`
 	// KeepUnhealthy keeps a Network Load Balancer's connections open when their target becomes unhealthy: for
 	// UnhealthySeconds, or indefinitely if that is 0.
 	KeepUnhealthy    bool `json:",omitempty"`
@@ -341,7 +343,7 @@ type HealthCheck struct {
 	Protocol                        Protocol // HTTP, HTTPS, TCP or TLS
 	Port                            int      // 0 means the port of the target
 	Path                            string   // may have a query
-	Codes                           string   // the statuses of success: 200, 200,202 or 200-299
+	Codes                           string   // success codes, such as "200", "200,202" or "200-299"
 	IntervalSeconds, TimeoutSeconds int
 	Healthy, Unhealthy              int // how many results in a row change the state
 }

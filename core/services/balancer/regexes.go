@@ -32,7 +32,7 @@ func (t Transform) Pattern() Pattern { return Pattern{t.Regex, t.Type == Rewrite
 // Regex is a compiled pattern.
 type Regex struct {
 	*regexp.Regexp
-	Size int // the most steps that a search takes for a byte
+	Size int // worst-case matching steps per input byte
 }
 
 // Regexes compiles the patterns of all rules.
@@ -69,7 +69,7 @@ func (p Pattern) compile(maxSize int) (r Regex, err error) {
 	if slices.ContainsFunc([]string{`\p`, `\P`, `\x{`}, func(s string) bool { return strings.Contains(p.Text, s) }) {
 		return r, Invalid("The regular expression '%s' cannot name Unicode characters", p.Text)
 	}
-	source := "(?s)" + p.Text // otherwise an escaped line break in a path would lead past .*
+	source := "(?s)" + p.Text // otherwise an encoded line break in a path would bypass .*
 	if p.Fold {
 		source = "(?i)" + source
 	}
@@ -81,7 +81,7 @@ func (p Pattern) compile(maxSize int) (r Regex, err error) {
 	if err != nil {
 		return r, err
 	}
-	if r.Size = len(program.Inst) * (1 + program.NumCap/32); r.Size > maxSize { // each step copies the groups
+	if r.Size = len(program.Inst) * (1 + program.NumCap/32); r.Size > maxSize { // each step copies the capture groups
 		return r, Invalid("With '%s', the regular expressions of the load balancer are too complex", p.Text)
 	}
 	r.Regexp, err = regexp.Compile(source)

@@ -83,7 +83,7 @@ func (b *Balancer) resources(found func(string, tags.Set)) {
 	}
 }
 
-// rowName returns "c" for the classic API or "v" for ELBv2, and the name in an ID.
+// rowName returns the row name for an ID: "c" (classic) or "v" (ELBv2), followed by the resource's name.
 func rowName(id string) string {
 	if isClassic(id) {
 		return "c" + nameIn(id)

@@ -22,7 +22,7 @@ const (
 	MaxConditionValues = 5    // per rule
 	MaxWildcards       = 6    // per rule
 	MaxSNICertificates = 25   // per load balancer
-	MaxTargets         = 1000 // per group, with those that drain
+	MaxTargets         = 1000 // per target group, including draining targets
 	MaxSecurityGroups  = 5    // per load balancer
 	MaxPolicies        = 100  // per classic load balancer
 

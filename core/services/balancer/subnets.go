@@ -71,8 +71,8 @@ func (tx *Tx) DefaultSubnets(zones []string) (all []Subnet, _ error) {
 	return all, nil
 }
 
-// DefaultSecurityGroups returns, for the conditions of policies, the security group that a load balancer in some
-// subnets gets if the request names none. A group that has yet to be created has no id, so its name is returned.
+// DefaultSecurityGroups returns, for IAM condition keys, the security group that a load balancer in the given subnets
+// gets if the request names none. A group that has yet to be created has no id, so its name is returned.
 func (tx *Tx) DefaultSecurityGroups(t Type, subnets []string) []string {
 	for _, id := range subnets {
 		if s := tx.nets.Subnet(id); s != nil && t != Network {
@@ -82,7 +82,8 @@ func (tx *Tx) DefaultSecurityGroups(t Type, subnets []string) []string {
 	return nil
 }
 
-// defaultSecurityGroup returns "" if a load balancer needs no group, or if planInterfaces has to create the group.
+// defaultSecurityGroup returns the security group for a load balancer whose request names none. It returns "" if a load
+// balancer needs no group, or if planInterfaces has to create the group.
 func (tx *Tx) defaultSecurityGroup(t Type, vpcID string) string {
 	switch vpc := tx.nets.VPC(vpcID); {
 	case vpc == nil || t == Network:
@@ -94,7 +95,7 @@ func (tx *Tx) defaultSecurityGroup(t Type, vpcID string) string {
 	}
 }
 
-// SetSecurityGroups replaces the security groups of a load balancer that has its subnets.
+// SetSecurityGroups replaces the security groups of a load balancer whose subnets are already set.
 func (tx *Tx) SetSecurityGroups(b *Balancer, ids []string) error {
 	b.Groups = slices.Compact(slices.Sorted(slices.Values(ids)))
 	for _, id := range b.Groups {

@@ -15,8 +15,9 @@ func (b *Balancer) networkListeners(group string) (n int) {
 	return n
 }
 
-// countedTargets returns a target group's usage of the target quota. The group may be nil. An address needs no instance
-// to be a target, yet costs its host health checks, and rules in the kernel for each listener.
+// countedTargets returns a target group's usage of the target quota. The group may be nil. Targets need a quota because
+// an IP target requires no instance, but still costs the load balancer's host health checks and per-listener kernel
+// rules.
 func (g *TargetGroup) countedTargets() int64 {
 	if g == nil {
 		return 0

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The reasons of the states that follow from the records, without a health check.
+// Reason codes for the target states that are determined without a health check.
 const (
 	NotRegistered = "Target.NotRegistered"
 	NotInUse      = "Target.NotInUse"
@@ -45,8 +45,8 @@ func (tx *Tx) locate(g *TargetGroup, id string) (location, error) {
 	return location{i.Zone, i.State == records.Running, i.State == records.Pending}, nil
 }
 
-// locateBalancer finds an application load balancer, in a zone that the group's own load balancer has too if there is
-// one.
+// locateBalancer locates a target that is an Application Load Balancer. It prefers a zone that the target group's own
+// load balancer is also in.
 func (tx *Tx) locateBalancer(g *TargetGroup, arn string) (location, error) {
 	r, err := tx.Find(KindBalancer, arn)
 	if err != nil && errs.KindOf(err) != errs.Invalid && errs.KindOf(err) != errs.NotFound {
@@ -61,15 +61,15 @@ func (tx *Tx) locateBalancer(g *TargetGroup, arn string) (location, error) {
 	return location{zone: cmp.Or(shared, r.Balancer.Subnets[0]).Zone, running: true}, err
 }
 
-// locateAddress finds only addresses that an interface can have. The host responds at the first addresses of a subnet,
-// as the router and the resolver.
+// locateAddress locates an IP target. It accepts only addresses that a network interface can have, because the host
+// itself serves a subnet's first addresses as the router and the resolver.
 func (tx *Tx) locateAddress(g *TargetGroup, text string) location {
 	a, err := netip.ParseAddr(text)
 	if err != nil || a.Is6() != g.IPv6 || a.String() != text || !a.IsGlobalUnicast() {
 		return location{}
 	}
 	zone, nic := tx.nets.Locate(g.VPC, a)
-	if nic != nil && nic.Balancer != "" { // requests could circle
+	if nic != nil && nic.Balancer != "" { // a load balancer's address could create a forwarding loop
 		return location{}
 	}
 	return location{zone: zone, running: true}

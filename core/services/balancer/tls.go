@@ -23,7 +23,7 @@ const (
 )
 
 type cipherSuite struct {
-	name   string // OpenSSL's
+	name   string // OpenSSL name
 	id     uint16
 	family int
 }

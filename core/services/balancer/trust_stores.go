@@ -23,21 +23,21 @@ const (
 
 // MutualTLS describes how an HTTPS listener handles client certificates.
 type MutualTLS struct {
-	Mode string // verify, passthrough, or empty for nothing
+	Mode string // verify, passthrough, or empty for off
 
 	// For verify.
 	TrustStore   string // ID
 	IgnoreExpiry bool
-	Advertise    bool // clients are told the names of the authorities
+	Advertise    bool // advertise the CA names to clients
 }
 
-// TrustStore holds the authorities that may certify the clients of listeners.
+// TrustStore holds the CA certificates and revocation lists for verifying client certificates.
 type TrustStore struct {
 	ID          string   // truststore/NAME/HEX
 	Authorities [][]byte // DER
 	Revocations []RevocationList
 	LastList    int64    // the ID of the list that was added last
-	Balancers   []string // the IDs of those that use the trust store
+	Balancers   []string // IDs of the load balancers that use the trust store
 	Tags        Tags     `json:",omitempty"`
 }
 
@@ -69,7 +69,7 @@ func (s *TrustStore) SetAuthorities(bundle []byte) error {
 	return nil
 }
 
-// AddRevocations adds a list in PEM, which one of the authorities must have signed.
+// AddRevocations adds a PEM certificate revocation list, which one of the trust store's CAs must have signed.
 func (s *TrustStore) AddRevocations(text []byte) error {
 	block, rest := pem.Decode(text)
 	crl, err := x509.ParseRevocationList(opt.Value(block).Bytes)

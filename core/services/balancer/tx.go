@@ -28,7 +28,7 @@ type Tx struct {
 	trustStores map[string]*TrustStore  // likewise, by name
 
 	serverCertificates []iam.StoredCertificate // nil until they are needed
-	addedTargets       int64                   // for their quota; may be negative
+	addedTargets       int64                   // net change in targets, charged to TargetQuota; may be negative
 }
 
 func (s *Service) begin(v kv.View, b *kv.Batch, account string, nets *network.Account) *Tx {
@@ -43,7 +43,7 @@ func (tx *Tx) tables() table.Tx {
 	return table.Tx{View: tx.view, Batch: tx.batch, Account: tx.account, Quotas: tx.cfg.Quotas}
 }
 
-// load is like [table.Table.Load], and returns the same record for the same name.
+// load is like [table.Table.Load], but caches records in loaded, so that one name always yields the same pointer.
 func load[T any](tx *Tx, t *table.Table[T], loaded map[string]*T, name string) (record *T, err error) {
 	record, ok := loaded[name]
 	if !ok {
@@ -80,6 +80,7 @@ func toJSON(v any) []byte {
 
 func equal(a, b any) bool { return bytes.Equal(toJSON(a), toJSON(b)) }
 
+// flush validates the records that the transaction has changed and writes them to the batch.
 func (tx *Tx) flush(ctx context.Context) error {
 	planBalancer := func(old, b *Balancer) error { return tx.planBalancer(ctx, old, b) }
 	if err := flushAll(tx, &balancerTable, tx.balancers, planBalancer); err != nil {
@@ -100,7 +101,8 @@ func (tx *Tx) flush(ctx context.Context) error {
 	return tx.tables().Charge(TargetQuota, tx.addedTargets)
 }
 
-// flushAll writes the records that have changed, if plan accepts them. One of the arguments of plan may be nil.
+// flushAll writes the records that have changed, if plan accepts them. plan gets a nil old for a creation and a nil
+// record for a deletion.
 func flushAll[T any](tx *Tx, t *table.Table[T], loaded map[string]*T, plan func(old, record *T) error) error {
 	for name, record := range loaded {
 		old, err := t.Get(tx.view, tx.account, name)

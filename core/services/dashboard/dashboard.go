@@ -59,7 +59,7 @@ const usageType = "DashboardsUsageHour"
 // ARN returns the ARN of a dashboard, which has no region.
 func ARN(account, name string) string { return "arn:aws:cloudwatch::" + account + ":dashboard/" + name }
 
-// Load returns a dashboard, or nil if it does not exist. The commit depends on the dashboard staying as it is.
+// Load returns a dashboard, or nil if it does not exist. The commit fails if the dashboard changes concurrently.
 func Load(tx table.Tx, name string) (*Dashboard, error) {
 	if !validName.MatchString(name) {
 		return nil, errs.New(errs.Invalid, invalidValue,
@@ -103,7 +103,7 @@ func checkBody(body string) error {
 	return nil
 }
 
-// Tag sets the given tags of a dashboard and removes others.
+// Tag adds the tags in set, deletes the keys in remove, and stores the dashboard.
 func (d *Dashboard) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	if d.Tags, err = tagRules.Add(d.Tags, set); err != nil {
 		return err

@@ -24,12 +24,12 @@ const (
 	maxBatchBytes  = 32_000
 )
 
-// batch is a zone while it is being changed.
+// batch holds the working state of a change batch for one zone.
 type batch struct {
 	*Service
 	tx        table.Tx
 	zone      *Zone
-	byName    map[Name][]*RecordSet // by name of the names that were loaded, after the changes so far
+	byName    map[Name][]*RecordSet // record sets of the names loaded so far, with the changes applied
 	balancers func() (map[string]balancer.AliasTarget, error)
 }
 
@@ -101,7 +101,8 @@ func (b *batch) apply(c Change) error {
 	return nil
 }
 
-// finish checks the set of a change against the final state of the zone, and stores the set if that state has it.
+// finish validates a changed record set against the zone's final state, and stores it unless the batch has deleted or
+// replaced it.
 func (b *batch) finish(r *RecordSet) error {
 	all := b.byName[r.Name]
 	if r.Name == b.zone.Name && (r.Type == "NS" || r.Type == "SOA") && !slices.ContainsFunc(all, r.sameType) {
@@ -130,7 +131,7 @@ func (r *RecordSet) sameType(o *RecordSet) bool { return r.Type == o.Type }
 
 var amazonWebsite = regexp.MustCompile(`(^|\.)s3-website[.-][a-z0-9-]+\.amazonaws\.com\.$`)
 
-// findTarget checks the target of an alias, and notes a load balancer in the alias.
+// findTarget validates the target of an alias record, and sets Alias.Balancer if it is a load balancer.
 func (b *batch) findTarget(r *RecordSet) error {
 	a := r.Alias
 	refuse := func(why string) error {

@@ -69,7 +69,7 @@ func (s *Service) RunChecks(ctx context.Context, alarms *alarm.Service, log *slo
 // outcome is the result of one round of a check.
 type outcome struct {
 	failed  bool
-	unknown bool // the status stays
+	unknown bool // inconclusive: keep the current status
 	report  string
 	metrics []metric.Value
 }
@@ -83,6 +83,8 @@ func (k *checker) load(ctx context.Context, account, key string) (c *Check, _ er
 	return c, err
 }
 
+// reconcile runs once per check interval. It queues a probe for an endpoint check, and evaluates other checks directly.
+// If the previous probe is still queued, it reports the last known status.
 func (k *checker) reconcile(ctx context.Context, key string) (controller.Result, error) {
 	account, began := controller.AccountOf(ctx), time.Now()
 	c, err := k.load(ctx, account, key)
@@ -118,7 +120,7 @@ func (k *checker) probe(ctx context.Context, key string) (controller.Result, err
 	return controller.Result{}, k.note(ctx, account, c, o)
 }
 
-// observe returns what is known about a check without a probe.
+// observe evaluates an alarm-based or calculated check. For disabled and endpoint checks, the outcome is unknown.
 func (k *checker) observe(ctx context.Context, account string, c *Check) (outcome, error) {
 	switch {
 	case c.Disabled, c.Connects():
@@ -150,7 +152,7 @@ func (k *checker) observe(ctx context.Context, account string, c *Check) (outcom
 	}, err
 }
 
-// after returns the status that follows s.
+// after returns status s updated with outcome o. Failing flips after Threshold consecutive contrary outcomes.
 func (c *Check) after(s Status, o outcome) Status {
 	if o.unknown {
 		return s

@@ -47,7 +47,7 @@ type CheckConfig struct {
 
 // Status is the result of a health check. It is stored only when it changes.
 type Status struct {
-	Unhealthy bool // for routing: after Inverted and Disabled
+	Unhealthy bool // effective status for routing, after applying Inverted and Disabled
 	Failing   bool
 	Streak    int    // number of the latest probes that contradict Failing
 	Report    string // report of the last probe; empty before the first

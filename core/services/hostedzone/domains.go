@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Domain is the operator's statement that a domain, with the names below it, belongs to an account.
+// Domain records that the operator has assigned a domain and its subdomains to an account.
 type Domain struct {
 	Name    Name   `json:"name"`
 	Account string `json:"account"`
@@ -52,7 +52,7 @@ func (s *Service) Domains(ctx context.Context) (all []*Domain, err error) {
 	return append([]*Domain{}, all...), err
 }
 
-// ownerOf returns the account with the closest domain of a name, or "".
+// ownerOf returns the account that is assigned the closest domain enclosing name, or "".
 func ownerOf(v kv.View, name Name) (string, error) {
 	for ; name != ""; name = name.parent() {
 		if d, err := domains.Get(v, "", string(name)); d != nil || err != nil {
@@ -62,7 +62,7 @@ func ownerOf(v kv.View, name Name) (string, error) {
 	return "", nil
 }
 
-// Served reports whether names are resolved from a zone.
+// Served reports whether DNS queries are resolved from z. Private zones always are; for public zones, see servedZone.
 func (z *Zone) Served(v kv.View, account string) (bool, error) {
 	if z.Private() {
 		return true, nil
@@ -71,7 +71,7 @@ func (z *Zone) Served(v kv.View, account string) (bool, error) {
 	return b != nil && b.Account == account && b.Zone == z.ID, err
 }
 
-// publicZone returns the zone that has the authority for a name, or nil.
+// publicZone returns the zone that is authoritative for a name, or nil.
 func publicZone(v kv.View, name Name) (*binding, error) {
 	account, err := ownerOf(v, name)
 	if account == "" {
@@ -85,7 +85,7 @@ func publicZone(v kv.View, name Name) (*binding, error) {
 //
 // All zones share their name servers, so creating a zone must not take names from a zone that is served already. A zone
 // below any older served zone is therefore served only if its parent delegates to it, as in AWS. A zone that has only
-// younger zones above it stays served. oldest is when the oldest of the result and the served zones above was created.
+// younger zones above it stays served. oldest is the earliest creation time among the result and its served ancestors.
 func servedZone(v kv.View, account string, name Name) (_ *binding, oldest time.Time, _ error) {
 	b, err := closestZone(v, account, public, name)
 	if b == nil {

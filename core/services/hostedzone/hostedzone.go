@@ -87,6 +87,8 @@ func Declaration() table.Declaration {
 
 func zoneTopic(id string) string { return share.Topic("hosted-zone", id) }
 
+// routeBinding replicates a private zone's VPC association, and with it the zone's records, to the compute-only hosts
+// that serve the VPC.
 func routeBinding(key, value []byte, to *share.Routes) error {
 	b, err := bindings.Decode(value)
 	if err == nil && b.VPC != public {
@@ -96,6 +98,7 @@ func routeBinding(key, value []byte, to *share.Routes) error {
 	return err
 }
 
+// routeRecordSet replicates a record set and its health check status to the compute-only hosts that receive its zone.
 func routeRecordSet(key, value []byte, to *share.Routes) error {
 	account := controlstore.AccountInKey(key)
 	zone, _, _ := strings.Cut(string(key[len(recordSets.Key(account, "")):]), " ")
@@ -139,7 +142,7 @@ func Refuse(reason errs.Reason, format string, args ...any) error {
 	return errs.New(errs.Invalid, reason, format, args...)
 }
 
-// NewID returns a random ID that begins with a letter.
+// NewID returns a random ID that begins with the given letter.
 func NewID(letter string) string { return letter + rand.Text()[:16] }
 
 // All returns the records of an account whose names have a prefix.

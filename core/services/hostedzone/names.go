@@ -19,7 +19,7 @@ type Name string
 
 const wildcard = `\052.`
 
-// ParseName returns the name for a text of the API.
+// ParseName normalizes a domain name from an API request, and reports whether it is valid.
 func ParseName(text string) (Name, bool) {
 	if strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return "", false
@@ -27,7 +27,7 @@ func ParseName(text string) (Name, bool) {
 	return fromZoneFile(decimalEscapes(text))
 }
 
-// fromZoneFile returns the name for a text with the decimal escapes of RFC 1035.
+// fromZoneFile is like ParseName for zone file syntax, which uses decimal escapes (RFC 1035).
 func fromZoneFile(text string) (Name, bool) {
 	const maxLength = 255
 	var wire [maxLength + 1]byte
@@ -80,7 +80,7 @@ func (n Name) Reversed() string {
 
 var quoted = regexp.MustCompile(`"(\\.|[^"\\])*"`)
 
-// checkValue returns an error unless a value is exactly the data of one record of a type.
+// checkValue returns an error unless value is valid RDATA for exactly one record of the given type.
 func checkValue(kind, value string) error {
 	problem := func(what string) error {
 		return badBatch("Invalid Resource Record: 'FATAL problem: %s encountered with '%s''", what, errs.Clip(value))
@@ -94,7 +94,7 @@ func checkValue(kind, value string) error {
 			return problem("CharacterStringTooLong (Value is too long)")
 		}
 	}
-	// The parser is one for zone files. It must see no comment, no further line and no data in hexadecimal.
+	// parseValue uses a zone file parser, so reject comments, extra lines and hexadecimal RDATA first.
 	if bare := strings.TrimSpace(value); bare != "" && !strings.HasPrefix(bare, `\#`) &&
 		!strings.ContainsAny(unquoted, `;()"`) && !strings.ContainsFunc(value, unicode.IsControl) {
 		if rr, err := parseValue(kind, value); err == nil {

@@ -31,7 +31,8 @@ func (c *CheckConfig) target() (*url.URL, error) {
 	return url.ParseRequestURI("/" + strings.TrimPrefix(c.Path, "/"))
 }
 
-// probe connects to the endpoint once. The report has no text of the endpoint and nothing about the server's network.
+// probe connects to the endpoint once. The report quotes nothing that the endpoint sent, and reveals nothing about the
+// server's network.
 func (c *Check) probe(ctx context.Context, guard egress.Guard) (o outcome) {
 	began, port := time.Now(), strconv.Itoa(c.Port)
 	measure := func(name string) {

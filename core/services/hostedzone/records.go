@@ -43,17 +43,17 @@ const (
 	maxSiblingBytes = 60_000 // maximum size of their values
 )
 
-// subtree returns the prefix of the rows of a name and of all names below it.
+// subtree returns the row name prefix for the record sets of name and its subdomains.
 func subtree(zone string, name Name) string { return zone + " " + name.Reversed() }
 
-// setsOf returns the prefix of the rows of a name and a type.
+// setsOf returns the row name prefix for the record sets with the given name and type.
 func setsOf(zone string, name Name, kind string) string {
 	return subtree(zone, name) + " " + kind + " "
 }
 
 func (r *RecordSet) rowName(zone string) string { return setsOf(zone, r.Name, r.Type) + r.SetID }
 
-// RecordSets returns the record sets of a zone in the order of Route 53, from the name, type and SetID of from on.
+// RecordSets iterates over a zone's record sets in Route 53's order, starting at from's name, type and SetID.
 func (z *Zone) RecordSets(tx table.Tx, from *RecordSet) iter.Seq2[table.Row[RecordSet], error] {
 	return recordSets.List(tx.View, tx.Account, table.Range{Prefix: z.ID + " ", From: from.rowName(z.ID)})
 }
@@ -86,7 +86,7 @@ func (r *RecordSet) valueBytes() (n int) {
 	return n
 }
 
-// same reports whether a request to delete r has described it.
+// same reports whether r and o match as a DELETE change requires, ignoring the order of values and their trailing dots.
 func (r *RecordSet) same(o *RecordSet) bool {
 	plain := func(r RecordSet) RecordSet {
 		r.Values = opt.Map(r.Values, func(v string) string { return strings.TrimSuffix(v, ".") })
@@ -103,7 +103,7 @@ func badBatch(format string, args ...any) error {
 	return Refuse("InvalidChangeBatch", "["+format+"]", args...)
 }
 
-// check returns an error unless a zone can have the set, whatever other sets it has.
+// check validates r for zone z in isolation. checkAmong checks for conflicts with other record sets.
 func (r *RecordSet) check(z *Zone) error {
 	structural := r.Type == "NS" || r.Type == "SOA"
 	switch {
@@ -139,7 +139,7 @@ func (r *RecordSet) check(z *Zone) error {
 	return nil
 }
 
-// checkAmong returns an error unless r fits the sets of its name, which include r.
+// checkAmong returns an error if r conflicts with the record sets in all, which share its name and include r.
 func (r *RecordSet) checkAmong(all []*RecordSet, z *Zone) error {
 	count, size := 0, 0
 	for _, o := range all {

@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Query is a query of DNS.
+// Query is a DNS query.
 type Query struct {
 	Name         string // as in a zone file
 	Type         uint16
@@ -28,7 +28,7 @@ type Query struct {
 	Balancer func(name string) ([]netip.Addr, error)
 }
 
-// Limits of a query. Its work is counted in bytes of rows.
+// Limits of a query. Its work is counted in bytes of metadata read.
 const (
 	maxWork       = 512 << 10
 	workOfSeek    = 256
@@ -39,7 +39,7 @@ const (
 
 var errTooComplex = errors.New("hostedzone: the aliases of the name form a loop, or are too many")
 
-// lookup is a query within its zone. After an error, it reads nothing more.
+// lookup holds the state of resolving one query in one zone. After an error, it reads nothing more.
 type lookup struct {
 	kv.View
 	service *Service
@@ -49,8 +49,8 @@ type lookup struct {
 	err     error
 }
 
-// Resolve returns the code, the flag for authority and the sections of the response to a query. It returns nil if no
-// zone that the client sees contains the name. It follows aliases, but no CNAME.
+// Resolve returns the RCODE, the AA flag and the record sections of the response to a query. It returns nil if no zone
+// that the client sees contains the name. It follows aliases, but no CNAME.
 func (s *Service) Resolve(ctx context.Context, q Query) (_ *dns.Msg, err error) {
 	name, _ := fromZoneFile(q.Name) // the root is in no zone
 	l := lookup{service: s, query: q}
@@ -112,7 +112,8 @@ func (l *lookup) referral(name Name) *dns.Msg {
 	m := &dns.Msg{Ns: l.ownRecords(cut, "NS")}
 	for _, rr := range m.Ns[:min(len(m.Ns), 13)] {
 		server, _ := fromZoneFile(rr.(*dns.NS).Ns)
-		if owner, _ := ownerOf(l, server); owner == l.zone.Account { // glue for others' names would be forged
+		// Glue for another account's names would allow spoofing.
+		if owner, _ := ownerOf(l, server); owner == l.zone.Account {
 			m.Extra = slices.Concat(m.Extra, l.ownRecords(server, "A"), l.ownRecords(server, "AAAA"))
 		}
 	}
@@ -135,7 +136,7 @@ func (l *lookup) Get(key []byte) (kv.Value, error) {
 	return v, cmp.Or(l.err, err)
 }
 
-// sets returns the first record sets with a prefix.
+// sets returns up to limit record sets whose row names start with prefix.
 func (l *lookup) sets(prefix string, limit int) (all []*RecordSet) {
 	if !l.spend(workOfSeek, nil) {
 		return nil
@@ -151,7 +152,7 @@ func (l *lookup) sets(prefix string, limit int) (all []*RecordSet) {
 	return all
 }
 
-// siblings returns the sets of a name and a type, which depth aliases have led to.
+// siblings returns the record sets with the given name and type. depth is the number of aliases followed so far.
 func (l *lookup) siblings(name Name, kind string, depth int) []*RecordSet {
 	if depth > maxAliases {
 		l.err = errTooComplex
@@ -163,7 +164,7 @@ func (l *lookup) ownRecords(name Name, kind string) []dns.RR {
 	return l.records(decimalEscapes(string(name)), name, kind, 0)
 }
 
-// records returns the records that the routing policy of a name chooses, under the name owner.
+// records applies the routing policy for name, follows aliases, and returns the records with owner as their owner name.
 func (l *lookup) records(owner string, name Name, kind string, depth int) (all []dns.RR) {
 	chosen := l.choose(l.siblings(name, kind, depth), depth)
 	for _, r := range chosen {
@@ -256,7 +257,7 @@ func (s *Service) countQuery(b *binding) {
 	s.queries[[2]string{b.Account, b.Zone}]++
 }
 
-// CollectQueries is the metric.Collector of the queries that this node has got for public zones.
+// CollectQueries is a metric.Collector that reports and meters this node's query counts for public zones.
 func (s *Service) CollectQueries(_ context.Context, minute time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

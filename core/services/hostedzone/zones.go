@@ -14,7 +14,7 @@ import (
 
 // Zone is a hosted zone without its records.
 type Zone struct {
-	ID, Reference string // the caller's reference is unique in the account
+	ID, Reference string // Reference is the CallerReference, unique in the account
 	Name          Name
 	Comment       string `json:",omitempty"`
 	Created       time.Time
@@ -31,7 +31,7 @@ type DelegationSet struct {
 	NameServers   []string
 }
 
-// binding lets the clients in a VPC, or the public, find a zone by its name.
+// binding is an index entry that maps a zone name to its zone, within one VPC or for public queries.
 type binding struct {
 	Account, VPC, Zone string
 	Name               Name

@@ -19,11 +19,11 @@ import (
 const (
 	// maxOrders is how many copies one call may ask for.
 	maxOrders = 32
-	// A series is behind if that many of its backups have no copy.
+	// A series (the backups of one schedule and target) counts as lagging once this many of its backups have no copy.
 	behindFrom = 3
 )
 
-// copyRequest asks the paired region to copy parts of backups. It is repeated until the copies are complete.
+// copyRequest asks the paired region to copy snapshots or images. It is repeated until the copies are complete.
 type copyRequest struct {
 	Policy, Role string
 	Images       bool
@@ -45,12 +45,13 @@ type order struct {
 type outcome struct {
 	State    string // a value of copyTag
 	Problem  string
-	Operator bool // the problem concerns the operator
+	Operator bool // the problem is a server fault or a quota, and is reported to the operator
 }
 
 var copyCall = region.Endpoint[copyRequest, []outcome]{Name: "lifecycle-copy"}
 
-// copied returns the parts of a backup for which copies are ordered. An image takes its snapshots along.
+// copied returns the parts of a backup that each need a copy order: its snapshots, or only its image, because copying
+// an image also copies its snapshots.
 func (b *backup) copied() []*part {
 	if b.parts[0].image {
 		return b.parts[:1]
@@ -79,7 +80,7 @@ func (r *pass) nextCopies() (next map[series]*backup, backlog int, behind bool) 
 	return next, backlog, behind
 }
 
-// sendCopies orders the next copies, and records how far they have come.
+// sendCopies asks the paired region for the next copies, and records their progress.
 func (r *pass) sendCopies(ctx context.Context) {
 	next, backlog, behind := r.nextCopies()
 	var orders []order

@@ -14,5 +14,5 @@
 //
 // # Out of scope
 //
-// The documents of the API, and how blocks are stored or sent.
+// The API's request and response formats, and how blocks are stored or sent.
 package lifecycle

@@ -38,7 +38,7 @@ type part struct {
 	created time.Time
 	pending bool
 	failure string // empty unless it has failed
-	locked  bool   // or archived: as in AWS, only its owner deletes an archived snapshot
+	locked  bool   // locked or archived; as in AWS, only its owner deletes an archived snapshot
 }
 
 func (p *part) tag(key string) string {
@@ -79,11 +79,11 @@ const partsTag = "aws:dlm:snapshot-count"
 // inventory holds an account's existing backups for one policy.
 type inventory struct {
 	backups []*backup // the newest first
-	// keyed by volume and instance, the time of the last backup that the policy has not made
+	// By volume or instance ID, the time of the latest backup that this policy did not create.
 	latest map[string]time.Time
 }
 
-// readInventory finds the backups of a policy, or with copies, the copies that this region has of them.
+// readInventory lists a policy's backups. If copies is set, it lists this region's cross-region copies of them instead.
 func (s *Service) readInventory(ctx context.Context, account, policy string, images, copies bool) (*inventory, error) {
 	var parts []*part
 	latest, clock := map[string]time.Time{}, s.cfg.Records.Time()
@@ -119,7 +119,7 @@ func (s *Service) readInventory(ctx context.Context, account, policy string, ima
 	return &inventory{group(parts, images), latest}, err
 }
 
-// group joins parts to backups. The numbers of the runs give the order, because clocks can be wrong.
+// group assembles parts into backups, newest first. It sorts by run number, because clocks can be wrong.
 func group(parts []*part, images bool) []*backup {
 	found := map[[3]string]*backup{}
 	for _, p := range slices.Backward(parts) { // the images come first
@@ -146,8 +146,8 @@ func group(parts []*part, images bool) []*backup {
 type target struct {
 	id, host string
 	tags     tags.Set
-	selected bool     // by the policy
-	excluded []string // data volumes of an instance
+	selected bool     // whether the policy selects it
+	excluded []string // the instance's data volumes that are excluded by tag
 	volumes  int      // number of volumes of an instance, without the excluded ones
 }
 
@@ -211,8 +211,8 @@ func (p *Plan) instanceTarget(v kv.View, i *records.Instance) (*target, error) {
 	return t, nil
 }
 
-// ownersTags returns the tags of the given lists that a request may give, as many as fit. The first tag with a key
-// wins.
+// ownersTags merges the user tags of the lists, dropping reserved tags and those over the tag limit. The first tag with
+// a key wins.
 func ownersTags(lists ...[]tags.Tag) (all []tags.Tag) {
 	for _, t := range slices.Concat(lists...) {
 		taken := slices.ContainsFunc(all, func(other tags.Tag) bool { return other.Key == t.Key })

@@ -25,7 +25,7 @@ const (
 	policyKind    ids.Kind    = "policy"
 )
 
-// These tables are by the id of a policy.
+// These tables are keyed by policy ID.
 var (
 	policies = table.Table[Policy]{
 		Prefix: "dlm.p", Authority: policyAuthority,
@@ -59,11 +59,11 @@ type Plan struct {
 	Instances bool // the targets are instances, and not volumes
 	// Default targets every resource that is not excluded and has no recent backup.
 	Default     bool
-	TargetTags  []tags.Tag // a target has one of them
+	TargetTags  []tags.Tag // resources with any of these tags are targets
 	ExcludeBoot bool
-	// exclude tags of the targets of a default policy, and otherwise of the data volumes of an instance
+	// ExcludeTags excludes targets from a default policy. In other policies it excludes an instance's data volumes.
 	ExcludeTags  []tags.Tag
-	ExcludeTypes []string // exclude types of volumes
+	ExcludeTypes []string // volume types to exclude
 	Reboot       bool
 	// ExtendDeletion lets the last backup of a deleted target expire, and all backups of a disabled or deleted policy.
 	ExtendDeletion bool
@@ -78,7 +78,7 @@ type Schedule struct {
 	Age          Period
 	CopyTags     bool
 	Tags         []tags.Tag
-	VariableTags []tags.Tag // variable tags whose values are InstanceVariable or TimeVariable
+	VariableTags []tags.Tag // tags whose values are InstanceVariable or TimeVariable
 	Copy         *CopyRule  `json:",omitempty"`
 }
 
@@ -99,7 +99,7 @@ type CopyRule struct {
 
 // Status tracks a policy's completed and pending work.
 type Status struct {
-	Runs      int64                // how many have begun, of all schedules
+	Runs      int64                // number of runs started, across all schedules
 	Schedules map[string]*progress // keyed by name
 	Problem   string               // what has failed in the last attempt
 	NoRole    bool                 // the problem is that the role cannot be assumed
@@ -108,7 +108,7 @@ type Status struct {
 // progress is the state of a schedule.
 type progress struct {
 	Timing  Timing    // the timing from which Next was computed
-	Anchor  time.Time // from which intervals count
+	Anchor  time.Time // start time from which intervals are counted
 	Next    time.Time
 	Run     int64 // the number of the last run
 	Began   time.Time

@@ -24,7 +24,7 @@ const (
 
 var scheduleName = regexp.MustCompile(`^[0-9A-Za-z _-]{1,120}$`)
 
-// ValidName reports whether a schedule may have a name.
+// ValidName reports whether name is a valid schedule name.
 func ValidName(name string) bool { return scheduleName.MatchString(name) }
 
 func (in *copyRequest) valid() bool {
@@ -42,7 +42,7 @@ func (in *copyRequest) valid() bool {
 type receiver struct {
 	actor
 	expiry
-	copies  map[string][]*part // keyed by their originals; an image comes before its snapshots
+	copies  map[string][]*part // keyed by source ID; an image comes before its snapshots
 	pending int
 	changed bool // a copy has begun or has ended
 }
@@ -104,9 +104,9 @@ func (r *receiver) follow(ctx context.Context, o *order) (string, error) {
 		r.changed = true
 		return parts[0].id, nil
 	case slices.ContainsFunc(parts, (*part).complete) && time.Since(parts[0].created) < time.Hour:
-		// Each attempt at such an image leaves locked snapshots, so attempts are rare.
+		// Each failed attempt at this image leaves locked snapshots behind, so retry at most hourly.
 		return "", errs.New(errs.Internal, "", "%s", parts[0].failure)
-	default: // the next request restarts
+	default: // delete the failed copy; the next request starts a new one
 		if err := r.remove(ctx, slices.DeleteFunc(slices.Clone(parts), (*part).complete)); err != nil {
 			return "", err
 		}

@@ -19,13 +19,15 @@ func (p *Policy) expired(backups []*backup, targets map[string]*target, now kv.T
 	if now.Doubt != nil {
 		return nil
 	}
-	newer, lastRun := map[series]int{}, map[series]int64{} // complete backups, and attempts
+	// Per series: complete backups kept so far, and the latest run.
+	newer, lastRun := map[series]int{}, map[series]int64{}
 	for _, b := range backups {
 		s, ends := p.schedule(b.schedule), false
 		lastRun[b.series] = max(lastRun[b.series], b.run)
 		switch {
 		case s == nil, b.pending(): // as in AWS, a schedule that is renamed or removed leaves its backups
-		case b.failure() != "" && !b.has((*part).complete): // the last run counts its attempts by them
+		case b.failure() != "" && !b.has((*part).complete):
+			// Failed backups of the latest run are kept to count its attempts.
 			ends = newer[b.series] > 0 || b.run < lastRun[b.series]
 		case p.Enabled && s.Copy != nil && b.complete() && b.awaitsCopy(now):
 		case !b.expires.IsZero():
@@ -33,7 +35,7 @@ func (p *Policy) expired(backups []*backup, targets map[string]*target, now kv.T
 			ends = b.timeIsUp(now) && (newer[b.series] > 0 || abandoned)
 		case s.Count > 0:
 			ends = newer[b.series] >= s.Count
-		default: // made while the schedule had a count
+		default: // created while the schedule used count-based retention
 			ends = newer[b.series] > 0 && now.Passed(s.Age.after(b.created()))
 		}
 		if ends {
@@ -57,8 +59,8 @@ func (b *backup) awaitsCopy(now kv.Time) bool {
 
 // expiredCopies returns the copies that are to be deleted. copies has the highest run first.
 //
-// Of each series, the complete copy with the highest run stays, and that with the latest time. They differ only if the
-// source has had a wrong clock, or was restored from a backup.
+// For each schedule and target, it keeps the complete copy with the highest run number and the one with the latest
+// timestamp. They differ only if the source has had a wrong clock, or was restored from a backup.
 func expiredCopies(copies []*backup, now kv.Time) (all []*backup) {
 	byRun, byTime := map[series]*backup{}, map[series]*backup{}
 	for _, b := range copies {

@@ -24,14 +24,15 @@ const (
 	maxAttempts = 3
 	// rebootWindow is how long after the time of a run an instance may still be rebooted for it.
 	rebootWindow = time.Hour
-	// longestRest is the longest time between two passes. Timers do not notice that the clock is set.
+	// longestRest is the longest time between two reconciliations of a policy. Timers do not notice changes to the wall
+	// clock.
 	longestRest = time.Hour
 )
 
 // errChanged ends a pass whose policy or status has changed meanwhile.
 var errChanged = errs.New(errs.Conflict, "", "The policy has changed.")
 
-// pass is one attempt at all that a policy has to do.
+// pass holds the state of one reconciliation of a policy, which creates, copies and expires its backups.
 type pass struct {
 	actor
 	*inventory
@@ -42,7 +43,7 @@ type pass struct {
 	targets  map[string]*target
 	now      time.Time
 	problems problems
-	busy     bool // backups or copies are under way, or deletions wait for the clock
+	busy     bool // backups or copies are under way, or deletions are paused by clock skew
 }
 
 func (s *Service) reconcilePolicy(ctx context.Context, account, id string) (time.Duration, error) {
@@ -61,7 +62,8 @@ func (s *Service) reconcilePolicy(ctx context.Context, account, id string) (time
 	return r.rest(), nil
 }
 
-// beginPass returns nil if there is no policy that has work.
+// beginPass loads a policy with its status, targets and backups. It returns nil if the policy does not exist, or is
+// disabled without ExtendDeletion.
 func (s *Service) beginPass(ctx context.Context, account, id string) (*pass, error) {
 	rows := s.cfg.Records.Latest(ctx)
 	p, revision, err := policies.Read(rows, account, id)
@@ -87,7 +89,7 @@ func (r *pass) perform(ctx context.Context) error {
 	if r.policy.Enabled {
 		r.beginRuns()
 	}
-	if err := r.save(ctx); err != nil { // a run has its number before it has a backup
+	if err := r.save(ctx); err != nil { // persist the run number before creating backups tagged with it
 		return err
 	}
 	_, err := r.assumeRole(ctx)
@@ -210,7 +212,7 @@ type label struct {
 	Snapshots                int // number of snapshots of an instance; otherwise 0
 }
 
-// tags returns the tags for a part that is kept for a period from now on.
+// tags returns the reserved tags for a snapshot or image that is retained for the period kept, starting now.
 func (l *label) tags(kept Period, now kv.Time) []tags.Tag {
 	all := []tags.Tag{
 		{Key: managedTag, Value: "true"}, {Key: policyTag, Value: l.Policy}, {Key: scheduleTag, Value: l.Schedule},
@@ -274,7 +276,7 @@ func (r *pass) create(ctx context.Context, s *Schedule, run int64, t *target) er
 	return r.call(ctx, "CreateSnapshot", p)
 }
 
-// rest returns the time until the next pass. Work that has just begun is checked more often than work that lasts.
+// rest returns the time until the next pass. Work that has just begun is checked more often than long-running work.
 func (r *pass) rest() time.Duration {
 	wait, age := longestRest, time.Since(r.policy.Modified).Abs()
 	for _, p := range r.status.Schedules {

@@ -43,7 +43,7 @@ func NewService(cfg Config) *Service {
 	return s
 }
 
-// Run works until ctx is done, on one node of a cluster.
+// Run executes policies and expires backups until ctx is done, on one node of a cluster.
 func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	type step func(ctx context.Context, account, id string) (again time.Duration, _ error)
 	// A key is an account followed by the id of a policy.
@@ -67,7 +67,7 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 	kv.Coordinate(ctx, s.cfg.Tables.KV, func(term context.Context) { controller.RunTogether(term, runs, expiring) })
 }
 
-// watch returns the source of the keys of the rows with a prefix.
+// watch returns a controller source that enqueues each existing or written key under prefix, with the prefix removed.
 func (s *Service) watch(prefix string) controller.Source[string] {
 	list := func(ctx context.Context, add func(string)) error {
 		return s.cfg.Tables.View(ctx, func(v kv.View) error {
@@ -127,8 +127,8 @@ func (a *actor) call(ctx context.Context, action string, p parameters) error {
 	return a.cfg.EC2(ctx, who, action, p)
 }
 
-// remove deletes parts of a backup, unless one of them is locked. A snapshot stays if its owner has made an image of
-// it.
+// remove deletes a backup's image and snapshots, unless one of them is locked. A snapshot stays if its owner has made
+// an image of it.
 func (a *actor) remove(ctx context.Context, parts []*part) error {
 	for _, p := range parts {
 		if p.locked {
@@ -151,9 +151,9 @@ func (a *actor) remove(ctx context.Context, parts []*part) error {
 
 // problems collects the failures of one attempt, so that no target holds up the others.
 type problems struct {
-	first    string // for the owner
+	first    string // first failure, worded for the policy's owner
 	count    int
-	operator error // the first failure that the owner cannot have caused, or that is a quota
+	operator error // first server fault or quota error, for the operator
 }
 
 // explain returns an error as a sentence for the owner of a policy.

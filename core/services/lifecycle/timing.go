@@ -18,7 +18,7 @@ const (
 	timeOfDay          = "15:04"
 )
 
-// Period is a length of time by the calendar. One of its fields is 0.
+// Period is a calendar duration. One of its fields is 0.
 type Period struct{ Days, Months int }
 
 // Valid reports whether the period has at most 100 years.
@@ -104,7 +104,7 @@ func parseCron(text string) (_ cron.Schedule, onDay func(time.Time) bool) {
 		if n, err := strconv.Atoi(number); err == nil {
 			return strconv.Itoa(n - 1)
 		}
-		return number // a step
+		return number // a step value such as /2
 	})
 	schedule, err := cron.ParseStandard("TZ=UTC " + strings.Join(fields[1:], " "))
 	if err != nil {

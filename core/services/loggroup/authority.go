@@ -14,7 +14,8 @@ func policyAuthority(_ string, stored *[]Policy) (all []table.Authority) {
 	return all
 }
 
-// retentionWork, followed by the name of a log group, names the expiration of its events in a recovery.
+// retentionWork, followed by a log group name, identifies the group's event expiration job, which compromise recovery
+// can suspend.
 const retentionWork = "logs:retention/"
 
 func retentionAuthority(group string, _ *struct{}) []table.Authority {

@@ -17,7 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// discardGrace is the time after which a deleted group is erased once more, for the requests that were in progress.
+// discardGrace is the time after which a deleted group is erased once more, to remove data written by requests that
+// were in flight.
 const discardGrace = 10 * time.Minute
 
 // discard is a pending deletion of a log stream, or of the whole log group if no stream is set.
@@ -62,7 +63,7 @@ func (s *Service) horizon(g *Group) int64 {
 
 var errProtected = errs.New(errs.Invalid, "ValidationException", "The log group has deletion protection enabled.")
 
-// Delete deletes a group with all that it has.
+// Delete deletes a group, its metric filters and its policy, and schedules its streams and events for deletion.
 func (g *Group) Delete(tx table.Tx) error {
 	if g.Protected {
 		return errProtected
@@ -100,7 +101,8 @@ func (s *Service) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "log events", Remove: s.Events.DeleteAccount}
 }
 
-// Run erases what has expired or was deleted, until ctx is done. In a cluster, only one node does this work.
+// Run erases expired events and the data of deleted groups and streams, until ctx is done. In a cluster, only one node
+// does this work.
 func (s *Service) Run(ctx context.Context) {
 	retention := s.job("log-retention", expiring.Prefix, s.expire)
 	deletion := s.job("deleted-logs", discards.Prefix, s.erase)
@@ -141,6 +143,7 @@ func (s *Service) expire(ctx context.Context, tx table.Tx, name string) (time.Du
 	return time.Hour, nil
 }
 
+// erase performs one step of a pending deletion. It returns the delay before the next step, or 0 when done.
 func (s *Service) erase(ctx context.Context, tx table.Tx, name string) (time.Duration, error) {
 	d, err := discards.Load(tx, name)
 	if d == nil {

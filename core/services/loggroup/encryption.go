@@ -53,7 +53,7 @@ func (s *Service) SetKey(ctx context.Context, g *Group, key string) error {
 	return nil
 }
 
-// cipher returns the cipher for one request. A chunk is encrypted like the body of a message in a queue.
+// cipher returns the cipher for one request. A chunk of log events is encrypted like an SQS message body.
 func (s *Service) cipher(ctx context.Context, g *Group) logstore.Cipher {
 	messages, budget, allowed := queue.Cipher{KMS: s.KMS}, new(iam.Budget), map[string]bool{}
 	use := func(key, action string) (err error) {

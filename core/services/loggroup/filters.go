@@ -20,11 +20,11 @@ import (
 
 const (
 	maxFilters, maxRegexFilters, maxDimensions = 100, 5, 3 // as in AWS
-	// The filters may work for maxMatchTime on a batch, and keep maxPoints pairs of a series and a minute.
+	// Per-batch limits on the time spent matching filters, and on the datapoints (one per series and minute) produced.
 	maxMatchTime, maxPoints = 10 * time.Second, 10_000
 )
 
-var filters = table.Table[Filter]{Prefix: "logs.f", NoAuthority: true} // by group, a colon and name
+var filters = table.Table[Filter]{Prefix: "logs.f", NoAuthority: true} // keyed by "group:name"
 
 // Filter is a metric filter.
 type Filter struct {
@@ -37,7 +37,7 @@ type Filter struct {
 	HasRegex                bool `json:",omitempty"`
 }
 
-// Filters returns the filters of a group, or for "" of all groups, after the name of a row.
+// Filters iterates over a group's metric filters, or every group's if group is "", starting after the given row name.
 func Filters(tx table.Tx, group, after string) iter.Seq2[table.Row[Filter], error] {
 	if group != "" {
 		group += ":"
@@ -54,7 +54,7 @@ func ParsePattern(text string) (*pattern.Pattern, error) {
 	return p, nil
 }
 
-// matcher is a filter that is ready for use.
+// matcher is a compiled metric filter.
 type matcher struct {
 	*Filter
 	parsed *pattern.Pattern
@@ -84,7 +84,7 @@ func (f *Filter) compile() (*matcher, error) {
 	return m, nil
 }
 
-// series returns the dimensions with the given values, and whether CloudWatch can have that series.
+// series returns the dimensions with the given values, and whether they form a valid custom metric.
 func (m *matcher) series(values [maxDimensions]string) ([]metric.Dimension, bool) {
 	q := metric.Stat{Namespace: m.Namespace, Name: m.Metric, Statistic: "Sum", Period: 60}
 	for i, name := range m.names {
@@ -136,7 +136,7 @@ func (g *Group) DeleteFilter(tx table.Tx, name string) error {
 	return errors.Join(filters.Delete(tx, g.Name+":"+name), g.Save(tx))
 }
 
-// point is a minute of a series.
+// point identifies a datapoint: one minute of one metric series.
 type point struct {
 	filter *matcher
 	minute int64

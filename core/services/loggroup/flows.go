@@ -18,7 +18,8 @@ import (
 // flowBatch is a number of records that always fits in a batch.
 const flowBatch = 1000
 
-// DeliverFlows is flowlog.Service.ToGroup. It creates the group and the streams if they are missing.
+// DeliverFlows writes VPC flow log records to a log group, as flowlog.Service.ToGroup. It creates the group and the
+// streams if they are missing.
 func (s *Service) DeliverFlows(ctx context.Context, f *flowlog.File, streams map[string][]flowlog.Line) error {
 	source := arn.Format("ec2", s.Region, f.Account, "vpc-flow-log/"+f.FlowLog)
 	session, err := s.IAM.AssumeServiceRole(ctx, iam.ServiceRole{
@@ -74,7 +75,8 @@ func (s *Service) putFlows(
 		return logstore.Event{Position: logstore.Position{Time: l.Start.UnixMilli()}, Message: l.Text}
 	})
 	slices.SortStableFunc(events, byTime)
-	for i := range events { // the record for a long gap begins earlier than a batch may
+	// Clamp timestamps: a record that covers a long gap could exceed a batch's allowed time span.
+	for i := range events {
 		events[i].Time = max(events[i].Time, events[len(events)-1].Time-day/2)
 	}
 	for batch := range slices.Chunk(events, flowBatch) {

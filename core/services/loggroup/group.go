@@ -4,7 +4,8 @@
 // # Guarantees
 //
 //   - The guarantees of package logstore apply. All events are encrypted in the metadata store.
-//   - No event expires while clock skew is suspected. Otherwise, only a stored request deletes events.
+//   - No event expires while clock skew is suspected. Otherwise, events are deleted only under a stored retention
+//     setting or deletion request.
 //   - A flow log needs the permissions that a request of its role would need.
 //
 // # Out of scope
@@ -73,7 +74,7 @@ type Group struct {
 	Created     int64
 	Retention   int               `json:",omitempty"` // days
 	Key         string            `json:",omitempty"` // the ARN of the KMS key for new events
-	Protected   bool              `json:",omitempty"` // from deletion
+	Protected   bool              `json:",omitempty"` // deletion protection
 	Filters     int               `json:",omitempty"`
 	Tags        map[string]string `json:",omitempty"`
 }
@@ -151,7 +152,7 @@ var tagRules = tags.Rules{
 	TooMany:  tags.Refusal{Reason: "TooManyTagsException", Message: "A resource can have no more than 50 tags."},
 }
 
-// Tag sets the given tags, removes others, and saves the group.
+// Tag adds the tags in set, deletes the keys in remove, and saves the group.
 func (g *Group) Tag(tx table.Tx, set map[string]string, remove []string) (err error) {
 	for key, value := range set {
 		if key == "" || utf8.RuneCountInString(key) > 128 || utf8.RuneCountInString(value) > 256 {

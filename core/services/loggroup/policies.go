@@ -38,18 +38,19 @@ type Policy struct {
 	Revision   int
 }
 
-// Policies returns the policy of a group, or for "" the policies of the whole account.
+// Policies returns the policy of a group, or the account-wide policies if group is "".
 func Policies(tx table.Tx, group string) ([]Policy, error) {
 	list, err := policies.Load(tx, group)
 	return opt.Value(list), err
 }
 
-// GroupPolicies returns the policies of the groups after a name.
+// GroupPolicies iterates over the per-group policies, starting after the given group name.
 func GroupPolicies(tx table.Tx, after string) iter.Seq2[table.Row[[]Policy], error] {
 	return policies.List(tx.View, tx.Account, table.Range{From: after + "\x00"})
 }
 
-// Permission returns the request to IAM for an action on a stream, or for "" on its group. It adds to conditions.
+// Permission builds the IAM request, including resource policies, for an action on a stream, or on the group if stream
+// is "". It adds the group's tags to conditions.
 func (s *Service) Permission(
 	tx table.Tx, action string, g *Group, stream string, conditions tags.Conditions,
 ) (iam.Request, error) {
@@ -83,8 +84,8 @@ func (s *Service) Permission(
 	return q, nil
 }
 
-// replaced returns the stored policy that p replaces, which may be zero, and the others of its row. The policy of a
-// group must have the expected revision.
+// replaced returns the stored policy that p replaces, which may be zero, and the other policies stored in the same row.
+// The policy of a group must have the expected revision.
 func (p *Policy) replaced(tx table.Tx, expected string) (old Policy, others []Policy, err error) {
 	if p.Name == "" && p.Group == "" {
 		return old, nil, Invalid("Either policyName or resourceArn is required.")
@@ -100,7 +101,7 @@ func (p *Policy) replaced(tx table.Tx, expected string) (old Policy, others []Po
 	return old, others, err
 }
 
-// PutPolicy creates or replaces a policy, of which Name, Text and Group are given.
+// PutPolicy creates or replaces a policy. The caller sets p's Name, Text and Group.
 func (s *Service) PutPolicy(ctx context.Context, tx table.Tx, p *Policy, expected string) error {
 	if p.Group == "" && utf8.RuneCountInString(p.Text) > maxPolicyLength {
 		return Invalid("The policy document has more than %d characters.", maxPolicyLength)

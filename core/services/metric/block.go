@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// lanes is the number of parts into which a node divides its sources. A reader needs the blocks of only one lane.
+	// lanes is the number of hash partitions into which a node divides its metric sources (account, namespace and
+	// dimensions). A query reads the blocks of only one lane.
 	lanes = 16
 	// blockBytes is the size at which a Recorder begins a further block.
 	blockBytes = 128 << 10
@@ -99,8 +100,8 @@ func searchBlock(data []byte, source hash, name string, found func(unit string, 
 	return r.err
 }
 
-// Accept stores the report of a node. It is idempotent. It drops what a node with a wrong clock has dated too far
-// ahead, because such rows would not expire.
+// Accept stores the report of a node. It is idempotent. It drops blocks that a node with a wrong clock has dated too
+// far ahead, because such rows would not expire.
 func (s *Store) Accept(ctx context.Context, node string, r *Report) error {
 	byShard := map[kv.Shard]map[string]Listing{}
 	for _, l := range r.Listings {
@@ -133,7 +134,8 @@ func (s *Store) Accept(ctx context.Context, node string, r *Report) error {
 	return controlstore.Failed("metric.Accept", err)
 }
 
-// planListings keeps the names that are listed already, because some metrics are recorded only occasionally.
+// planListings merges listings, the index of each source's metric names, into the stored ones. It keeps names that are
+// already listed, because some metrics are recorded only occasionally.
 func planListings(v kv.View, b *kv.Batch, listings map[string]Listing) error {
 	for key, l := range listings {
 		row, err := get(v, []byte(key))

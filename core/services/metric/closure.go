@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// AccountHooks returns the hooks that delete the custom metrics of an account, and the listings of the server's metrics
-// about its resources. The data of the latter shares blocks with that of other accounts, and expires with those blocks.
+// AccountHooks returns the hooks that delete an account's custom metrics and the index entries (listings) of its
+// built-in metrics. Built-in datapoints share blocks with other accounts, and expire with those blocks.
 func (s *Store) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "metrics", Remove: s.removeAccount}
 }
@@ -42,7 +42,8 @@ func (s *Store) removeAccount(ctx context.Context, account string) (done bool, _
 			return false, err
 		}
 	}
-	for _, last := range []kv.ScanOptions{listings, below(counterKey(account))} { // the listings lead to the data
+	// Delete the listings last: a retry needs them to find the data.
+	for _, last := range []kv.ScanOptions{listings, below(counterKey(account))} {
 		if err := s.sweepRange(ctx, shard, last, func(it kv.Iterator, b *kv.Batch) error {
 			b.Delete(bytes.Clone(it.Key()))
 			return nil

@@ -96,8 +96,8 @@ func (d *Distribution) round(lowBits uint8) {
 	d.Bins, d.Rounded = joined, lowBits
 }
 
-// roundBits returns the middle of the numbers that differ from x only in some low bits. These ranges nest, so errors do
-// not add up when a value is rounded again.
+// roundBits returns the midpoint of the floats that differ from x only in their lowBits lowest bits. These ranges nest,
+// so errors do not add up when a value is rounded again.
 func roundBits(x float64, lowBits uint8) float64 {
 	if lowBits == 0 || x == 0 {
 		return x
@@ -106,7 +106,8 @@ func roundBits(x float64, lowBits uint8) float64 {
 }
 
 // Statistic returns SampleCount, Sum, Average, Minimum, Maximum, or an extended statistic. ok is false without samples.
-// As in AWS, there is no extended one of samples that include a negative value or a set of statistics.
+// As in AWS, extended statistics are unavailable if the data includes a negative value or a pre-aggregated statistic
+// set.
 func (d *Distribution) Statistic(name string) (_ float64, ok bool) {
 	ok = d.Count > 0
 	switch name {

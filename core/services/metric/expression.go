@@ -49,7 +49,7 @@ func expressionError(q *Query, message string, args ...any) error {
 	return invalid(ValidationError, "Error in expression '%s': %s", q.ID, fmt.Sprintf(message, args...))
 }
 
-// parser evaluates an expression while it reads the text. After the first error, no text is left.
+// parser evaluates a metric math expression as it parses it. The first error discards the remaining input.
 type parser struct {
 	*evaluation
 	query *Query
@@ -144,7 +144,7 @@ func precedence(token string) int {
 	return 0
 }
 
-// binary evaluates operands and the operators between them that have at least the given precedence.
+// binary evaluates a binary expression by precedence climbing, consuming operators of precedence least or higher.
 func (p *parser) binary(least int) operand {
 	if p.depth++; p.depth > maxDepth {
 		return p.fail("The expression is nested too deeply")

@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// signatures returns the kinds of arguments that a function takes, or nil if the function is not supported.
+// signatures returns the argument lists that a function accepts, or nil if it is not supported. Each letter is one
+// argument: n for a scalar, s for a series, a for an array, t for a string.
 func signatures(function string) []string {
 	switch function {
 	case "ABS", "CEIL", "FLOOR", "LOG", "LOG10", "RATE", "DIFF", "DIFF_TIME", "RUNNING_SUM",
@@ -134,7 +135,7 @@ func (p *parser) pick(function string, all []Series, args []operand) operand {
 	return operand{kind: array, series: all}
 }
 
-// eachSeries returns an operand like o, whose values compute sets.
+// eachSeries maps each series of o to a new series, whose values compute fills in.
 func eachSeries(o operand, compute func(in, out *Series)) operand {
 	result := operand{kind: o.kind, series: slices.Clone(o.series)}
 	for i := range result.series {
@@ -214,7 +215,7 @@ func reduce(function string, values []float64) float64 {
 	return math.Sqrt(squares / n)
 }
 
-// fill gives a value to the periods that have none.
+// fill implements FILL, which supplies values for periods without data.
 func (p *parser) fill(o, filler operand) operand {
 	if filler.kind == literal && filler.text != "REPEAT" && filler.text != "LINEAR" {
 		return p.fail("Unsupported operand type(s) for FILL")
@@ -254,7 +255,7 @@ func PeriodOf(queries []Query) (seconds int) {
 	return seconds
 }
 
-// choose is the function IF. As in AWS, a missing value gives 0 in the second argument, and no value in the third.
+// choose implements IF. As in AWS, a missing value gives 0 in the second argument, and no value in the third.
 func choose(args []operand) operand {
 	if args[0].kind == scalar && args[0].number != 0 {
 		return args[1]
@@ -273,7 +274,7 @@ func choose(args []operand) operand {
 	})
 }
 
-// metrics returns the queries that are not expressions and whose IDs contain a text.
+// metrics implements METRICS: it returns the series of the non-expression queries whose IDs contain text.
 func (p *parser) metrics(text string) operand {
 	all := operand{kind: array}
 	for i := range p.queries {

@@ -44,7 +44,7 @@ func defaultLabels(all []*Stat, named bool) func(*Stat) string {
 	}
 }
 
-// label returns the label of one of the query's series, which has had the label own so far.
+// label applies the query's Label to one result series. own is the series' default label, and of is the result's kind.
 func (q *Query) label(own string, of kind) string {
 	if of == single && q.Stat == nil {
 		own = q.ID

@@ -45,7 +45,7 @@ func (f *Filter) matches(source *Source) bool {
 	return true
 }
 
-// position is the content of a token: the first metric of the next page.
+// position is the content of a pagination token: the first metric of the next page.
 type position struct {
 	Source []byte // key prefix of the source's listings
 	Name   string
@@ -58,7 +58,7 @@ func (s *Store) List(ctx context.Context, account string, f Filter, token string
 	return s.list(ctx, account, f, token, new(int))
 }
 
-// list is like List, and adds its work to steps, also for the rows that do not match.
+// list is like List, and adds the cost of every row that it scans, matching or not, to *steps.
 func (s *Store) list(
 	ctx context.Context, account string, f Filter, token string, steps *int,
 ) (page []Metric, next string, _ error) {

@@ -59,7 +59,8 @@ func One(name, unit string, x float64) Value {
 // Reserved reports whether a namespace holds the server's own metrics.
 func Reserved(namespace string) bool { return strings.HasPrefix(namespace, "AWS/") }
 
-// hash identifies a source or a series. It is long enough that no tenant can find a name with the hash of another's.
+// hash identifies a source or a series. It is long enough that no tenant can find a name that collides with another
+// tenant's.
 type hash [12]byte
 
 // hash returns the hash of one metric of the source, or of the source itself if metric is empty.
@@ -99,7 +100,7 @@ func checkName(parameter, text string, limit int) error {
 	return nil
 }
 
-// checkSeries checks the identity of a metric. at precedes the names of parameters in messages.
+// checkSeries validates a metric's namespace, name and dimensions. at prefixes the parameter names in error messages.
 func checkSeries(at, namespace, name string, dimensions []Dimension) error {
 	if err := cmp.Or(checkName("Namespace", namespace, 255), checkName(at+"MetricName", name, 255)); err != nil {
 		return err

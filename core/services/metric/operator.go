@@ -1,7 +1,7 @@
 package metric
 
-// OperatorSource returns the source of the operator's metrics about a node, or about the region if node is empty. No
-// account can have its Account, so CloudWatch shows these metrics to nobody.
+// OperatorSource returns the source of the operator's metrics about a node, or about the region if node is empty. Its
+// Account is not a valid account ID, so CloudWatch shows these metrics to nobody.
 func OperatorSource(node string) Source {
 	s := Source{Account: "operator", Namespace: "AWS/Aureole"}
 	if node != "" {

@@ -15,7 +15,7 @@ import (
 const (
 	// MaxPoints is how many datapoints a page of results may have, as in AWS.
 	MaxPoints = 100_800
-	// maxSteps is how many datapoints one evaluation may read and compute on the way.
+	// maxSteps is how many datapoints one evaluation may read and compute in total.
 	maxSteps = 10 * MaxPoints
 	// maxSeries limits the results of an evaluation, each of which repeats a label in the response.
 	maxSeries   = 2000
@@ -63,7 +63,7 @@ func (s *Store) Evaluate(ctx context.Context, account string, queries []Query, s
 	return all, err
 }
 
-// EvaluatePaced is like Evaluate, for queries that the server repeats by itself. It then sleeps in proportion to the
+// EvaluatePaced is like Evaluate, for queries that the server runs periodically. It then sleeps in proportion to the
 // work, for at most five seconds, so that costly queries cannot keep a CPU core busy.
 func (s *Store) EvaluatePaced(
 	ctx context.Context, account string, queries []Query, start, end int64,
@@ -87,7 +87,7 @@ func (s *Store) evaluate(
 	return all, e.steps + r.steps, err
 }
 
-// CheckQueries is like [Store.Evaluate] for metrics without data. It refuses SEARCH.
+// CheckQueries validates queries by evaluating them against empty data. It rejects SEARCH.
 func CheckQueries(queries []Query) ([]Series, error) {
 	e := evaluation{queries: queries, read: func(q *Stat) ([]Point, error) { return nil, q.Check() }}
 	return e.run()
@@ -161,6 +161,7 @@ func tooManyDatapoints() error {
 	return invalid(ValidationError, "The queries need too many datapoints. Increase Period, or reduce the time range.")
 }
 
+// resultOf evaluates q, memoizing the result and detecting circular references.
 func (e *evaluation) resultOf(q *Query) (result operand, err error) {
 	if known, begun := e.results[q.ID]; known != nil {
 		return *known, nil
@@ -187,7 +188,7 @@ func (e *evaluation) statistic(stat *Stat, label string) (operand, error) {
 	points, err := e.read(stat)
 	series := Series{Label: label, Period: stat.Period, Values: map[int64]float64{}, stat: stat}
 	for i, p := range points {
-		if i+1 < len(points) && points[i+1].Time == p.Time { // in another unit
+		if i+1 < len(points) && points[i+1].Time == p.Time { // same period in another unit: merge them
 			points[i+1].Data.Merge(p.Data)
 		} else if x, ok := p.Data.Statistic(stat.Statistic); ok {
 			series.set(p.Time, x)
@@ -199,7 +200,7 @@ func (e *evaluation) statistic(stat *Stat, label string) (operand, error) {
 	return singleOf(series), e.spend(len(points))
 }
 
-// set drops the results of a division by zero and the like, as AWS does.
+// set stores a value. As in AWS, it drops NaN and infinities, such as the result of a division by zero.
 func (s *Series) set(at int64, x float64) {
 	if !math.IsNaN(x) && !math.IsInf(x, 0) {
 		s.Values[at] = x

@@ -60,7 +60,7 @@ const maxHeld, pointBins = 2 << 20, 10
 // reader reads metrics sequentially.
 type reader struct {
 	*Store
-	held  int // bins, by the current read
+	held  int // bins that the current read holds in memory
 	steps int // the work of all reads, in the unit of maxSteps
 }
 
@@ -112,7 +112,7 @@ func (s *reader) read(ctx context.Context, account string, q *Stat, start, end i
 
 // readSeconds reads high-resolution data, and falls back to per-minute data where there is none.
 func (s *reader) readSeconds(ctx context.Context, source *Source, q *Stat, start, end int64, visit visitor) error {
-	var minutes []Point // read first, so that the seconds of a concurrent Put are known if its minute is
+	var minutes []Point // read first, so that a concurrent Put seen in the minute rows is also seen in the second rows
 	err := s.readCustom(ctx, minuteRows, source, q.Name, start, end, func(at int64, unit string, d Distribution) {
 		if !IsExtended(q.Statistic) {
 			d.Bins = nil
@@ -148,9 +148,9 @@ func (s *reader) readCustom(
 	})
 }
 
-// readRecorded reads the blocks of all nodes that have recorded the source.
+// readRecorded reads a built-in (AWS/) metric from the blocks of every node that has recorded the source.
 func (s *reader) readRecorded(ctx context.Context, source *Source, name string, start, end int64, visit visitor) error {
-	var nodes []string // in a fixed order, so that sums of fractions are always the same
+	var nodes []string // in a fixed order, so that floating-point sums are reproducible
 	until, prefix, id := map[string]int64{}, source.listingKey(""), source.hash("")
 	err := s.view(ctx, s.shardOf(source.Account), func(v kv.View) error {
 		it := v.Scan(below(prefix))
@@ -169,7 +169,8 @@ func (s *reader) readRecorded(ctx context.Context, source *Source, name string, 
 	return err
 }
 
-// scan reads the rows of a series or a lane from the shard of its owner. suffix is the part of the key after the time.
+// scan reads the rows of stream, which is a custom series or a lane (one hash partition of a node's blocks), from the
+// shard of the owning account or node. suffix is the part of the key after the time.
 func (s *reader) scan(
 	ctx context.Context, owner string, f family, stream []byte, start, end int64,
 	row func(at int64, suffix, data []byte) error,

@@ -26,7 +26,7 @@ const (
 	spread = 10 * time.Second
 	// stepTimeout limits each minute's collection, and separately its delivery.
 	stepTimeout = 25 * time.Second
-	// maxWaitingBytes limits the blocks that wait for a store that cannot be reached. The oldest are dropped.
+	// maxWaitingBytes limits the data buffered while the metadata store is unreachable. The oldest are dropped.
 	maxWaitingBytes = 32 << 20
 	// The limits of one Report.
 	reportListings, reportBytes = 500, 512 << 10
@@ -53,7 +53,7 @@ type Recorder struct {
 	collectors map[*Collector]bool
 	open       map[blockSlot]*blockBuilder
 	blocks     []Block          // closed, the oldest first
-	listings   map[hash]Listing // not yet delivered
+	listings   map[hash]Listing // index entries (a source's metric names) not yet delivered
 	listed     map[sourceNames]struct{}
 	until      int64 // expiry of the entries in listed
 }
@@ -78,7 +78,7 @@ func NewRecorder(cfg RecorderConfig) *Recorder {
 	}
 }
 
-// Usage returns the counts for the bill, which the Recorder delivers with its metrics. A nil *Recorder returns nil.
+// Usage returns the billing counters, which the Recorder delivers with its metrics. A nil *Recorder returns nil.
 func (r *Recorder) Usage() *meter.Tally {
 	if r == nil {
 		return nil
@@ -86,7 +86,7 @@ func (r *Recorder) Usage() *meter.Tally {
 	return &r.usage
 }
 
-// FlushUsage is like Flush for the counts of Usage.
+// FlushUsage is like Flush for the billing counters.
 func (r *Recorder) FlushUsage(ctx context.Context) error {
 	return r.usage.Flush(ctx, func(ctx context.Context, records []meter.Record) error {
 		return r.cfg.Deliver(ctx, r.cfg.Node, &Report{Usage: records})
@@ -145,7 +145,8 @@ func (r *Recorder) closeBlock(slot blockSlot) {
 // A Collector records the metrics of the minute that began at the given time and has just ended.
 type Collector func(ctx context.Context, minute time.Time)
 
-// Collect has Run call a collector after each minute, before the delivery. remove does not wait for a call in progress.
+// Collect registers a collector, which Run calls after each minute, before the delivery. remove does not wait for a
+// call in progress.
 func (r *Recorder) Collect(c Collector) (remove func()) {
 	if r == nil {
 		return func() {}
@@ -221,6 +222,7 @@ func (r *Recorder) Flush(ctx context.Context) error {
 	return nil
 }
 
+// putBack requeues undelivered data, and drops the oldest blocks beyond maxWaitingBytes.
 func (r *Recorder) putBack(listings []Listing, blocks []Block) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The prefixes of rows; see the package comment. The rows of objects, in the same shards, begin with a capital letter.
+// The prefixes of rows; see the package comment. S3 object rows, in the same shards, begin with a capital letter.
 const (
 	listingPrefix = "mc"
 	counterPrefix = "mq"
@@ -28,7 +28,7 @@ const (
 	blockRows  family = "mb"
 )
 
-// span returns the length of the family's spans in seconds.
+// span returns the length in seconds of the time buckets (spans) by which the family's rows are grouped and expired.
 func (f family) span() int64 {
 	if f == secondRows {
 		return int64(time.Hour / time.Second)
@@ -61,10 +61,11 @@ func counterKey(account string) []byte { return []byte(counterPrefix + account) 
 
 func bytesKey(account string) []byte { return []byte(counterPrefix + account + "b") }
 
-// spanLength is the length of a family and a span in a key.
+// spanLength is the length of the key prefix that holds the family and the span number.
 const spanLength = len(minuteRows) + 4
 
-// accountOfSpan returns the account whose bytes in a span a row counts, or "" for a row with data, whose key is longer.
+// accountOfSpan returns the account in the key of a per-span byte counter. It returns "" for a data row, whose key is
+// longer.
 func accountOfSpan(key []byte) string {
 	if len(key) > spanLength+len(hash{}) {
 		return ""
@@ -92,7 +93,7 @@ type Listing struct {
 	Until int64 // Unix seconds; the metrics have no later data
 }
 
-// encode puts Until first, because most readers need nothing else.
+// encode serializes l with Until first, because most readers need nothing else.
 func (l *Listing) encode() []byte {
 	text, _ := json.Marshal(l) // strings and integers cannot fail
 	return append(binary.AppendUvarint(nil, uint64(l.Until)), text...)
@@ -120,7 +121,7 @@ func get(v kv.View, key []byte) (kv.Value, error) {
 	return value, err
 }
 
-// appendFloat reverses the bytes as encoding/gob does, which makes small integers short.
+// appendFloat appends x as a varint. Like encoding/gob it reverses the bytes, which makes small integers short.
 func appendFloat(data []byte, x float64) []byte {
 	return binary.AppendUvarint(data, bits.ReverseBytes64(math.Float64bits(x)))
 }
@@ -129,7 +130,7 @@ func appendBytes[T string | []byte](data []byte, text T) []byte {
 	return append(binary.AppendUvarint(data, uint64(len(text))), text...)
 }
 
-// decoder reads the fields of a row. After the first error, nothing is left and all results are zero.
+// decoder reads the fields of a row. After the first error, all further reads return zero values.
 type decoder struct {
 	rest []byte
 	err  error

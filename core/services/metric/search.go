@@ -9,7 +9,7 @@ import (
 	"unicode"
 )
 
-// search is the function SEARCH. Its arguments are a search expression, a statistic, and optionally a period.
+// search implements SEARCH. Its arguments are a search expression, a statistic, and optionally a period.
 func (p *parser) search(args []operand) operand {
 	stat := Stat{Namespace: "any", Name: "any", Statistic: args[1].text, Period: cmp.Or(p.query.Period, 300)}
 	if len(args) == 3 {
@@ -59,8 +59,8 @@ type predicate func(*Metric) bool
 type searchParser struct {
 	tokens  []string
 	invalid bool
-	filter  Filter // selects at least the metrics that match
-	work    int    // about the bytes that the predicates have read
+	filter  Filter // prefilter that selects a superset of the matching metrics
+	work    int    // approximate bytes that the predicates have read
 }
 
 func (s *searchParser) at(token string) bool { return len(s.tokens) > 0 && s.tokens[0] == token }
@@ -108,7 +108,8 @@ func (s *searchParser) parse() predicate {
 	return func(m *Metric) bool { return (!hasSchema || len(m.Dimensions) == len(s.filter.Dimensions)) && terms(m) }
 }
 
-// alternatives reads terms with AND, OR or nothing between them. They apply to one property, or with "" to all.
+// alternatives parses terms joined by OR or by an explicit or implicit AND. They apply to the given property, or to all
+// properties if it is "".
 func (s *searchParser) alternatives(property string, depth int) predicate {
 	left := s.term(property, depth)
 	for len(s.tokens) > 0 && !s.at(")") {

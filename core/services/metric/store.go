@@ -92,7 +92,7 @@ type Datum struct {
 	Value
 	Dimensions     []Dimension
 	Time           time.Time // at most two weeks ago, and at most two hours ahead
-	HighResolution bool      // keep the second of Time too
+	HighResolution bool      // also store the value at one-second resolution
 }
 
 // Limits on how far a datapoint's timestamp may be from now.
@@ -154,7 +154,7 @@ func (s *Store) Put(ctx context.Context, account, namespace string, data []Datum
 	})
 }
 
-// planSeries lists custom series, and charges the new ones to the account.
+// planSeries adds the index entries (listings) of custom series to b, and charges new series to the account's quota.
 func (s *Store) planSeries(v kv.View, b *kv.Batch, account string, listings map[string]Listing) error {
 	var added int64
 	for key, l := range listings {

@@ -14,7 +14,7 @@ import (
 // sweepRows is how many rows one step of the sweeper reads.
 const sweepRows = 2000
 
-// RunSweeper deletes what has expired, once an hour on the coordinator, until ctx is done.
+// RunSweeper deletes expired metric data, once an hour on the coordinator, until ctx is done.
 func (s *Store) RunSweeper(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	controller.Sleep(ctx, 10*time.Minute) // a server that starts has more urgent work
 	kv.Coordinate(ctx, s.cfg.Store, controller.New(controller.Config[controller.Singleton]{
@@ -39,7 +39,8 @@ func (s *Store) sweep(ctx context.Context, now time.Time) (err error) {
 	return err
 }
 
-// planDeletion deletes a row of a span that has expired. A counter's bytes go back to the quota of its account.
+// planDeletion deletes a row of an expired time bucket. If the row is a byte counter, its bytes are refunded to the
+// account's quota.
 func planDeletion(it kv.Iterator, b *kv.Batch) error {
 	key := bytes.Clone(it.Key())
 	b.Delete(key)
@@ -53,7 +54,7 @@ func planDeletion(it kv.Iterator, b *kv.Batch) error {
 	return err
 }
 
-// planExpiry deletes a listing that has no data any more.
+// planExpiry deletes a metric's index entry (listing) once all its data has expired.
 func planExpiry(it kv.Iterator, b *kv.Batch, now time.Time) error {
 	if listedUntil(it.Value()) > minuteRows.oldestAt(now) {
 		return nil
@@ -91,6 +92,6 @@ func (s *Store) sweepRange(
 			return err
 		}
 		bounds.Lower = next
-		controller.Sleep(ctx, 4*time.Since(began)) // objects share the shard
+		controller.Sleep(ctx, 4*time.Since(began)) // throttle, because the S3 object index shares the shard
 	}
 }

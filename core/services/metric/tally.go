@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Tally aggregates events of the resources of a namespace, and records the sums after each minute. It is safe for
+// Tally aggregates per-resource samples for one namespace, and records the sums after each minute. It is safe for
 // concurrent use.
 type Tally struct {
 	mu   sync.Mutex

@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// trimmed is a statistic of the samples above low and up to high.
+// trimmed is a CloudWatch trimmed statistic, computed over the samples in (low, high].
 type trimmed struct {
 	kind      string // TM, WM, TC, TS or PR
 	low, high float64
-	percent   bool // the bounds are ranks, and not values
+	percent   bool // the bounds are percentiles rather than absolute values
 }
 
 // IsExtended reports whether a statistic needs the values of the samples, as p99, tm99 and PR(:300) do.
@@ -49,7 +49,8 @@ func parseTrimmed(name string) (t trimmed, ok bool) {
 	return t, ok && t.low < t.high && !(t.kind == "PR" && t.percent)
 }
 
-// of computes the statistic. A sample that a rank cuts through counts in part. A mean of no samples does not exist.
+// of computes the statistic for d. A sample that straddles a percentile bound counts fractionally. ok is false for the
+// mean of no samples.
 func (t trimmed) of(d *Distribution) (_ float64, ok bool) {
 	bins := d.Bins
 	if len(bins) == 0 {

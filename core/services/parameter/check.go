@@ -44,7 +44,7 @@ func isReserved(name string) bool {
 	return strings.HasPrefix(name, "aws") || strings.HasPrefix(name, "ssm")
 }
 
-// CheckPath returns an error unless text is the path of a hierarchy, with or without a last slash.
+// CheckPath returns an error unless text is the path of a hierarchy, with or without a trailing slash.
 func CheckPath(text string) error {
 	if path := strings.TrimSuffix(text, "/"); text != "/" &&
 		(!strings.HasPrefix(path, "/") || !validName.MatchString(path)) {
@@ -75,7 +75,8 @@ func checkName(name, arn string) error {
 	return nil
 }
 
-// chooseTier returns the tier of a new version. asked may be empty, and so is had for a new parameter.
+// chooseTier returns the tier of a new version. asked is the requested tier, if any, and had is the current tier, or ""
+// for a new parameter.
 func chooseTier(asked, had string, size int) (string, error) {
 	switch {
 	case size > maxAdvanced:

@@ -51,10 +51,10 @@ func Declaration() table.Declaration {
 
 // Parameter is a parameter without its values.
 type Parameter struct {
-	Name   string            // as it was created; with and without a first slash, a name means the same parameter
+	Name   string            // as given at creation; a leading slash is not significant
 	Latest Version           // without Sealed
 	Oldest int64             // the number of the oldest version that is kept
-	Labels map[string]int64  `json:",omitempty"` // the numbers of versions
+	Labels map[string]int64  `json:",omitempty"` // maps labels to version numbers
 	Tags   map[string]string `json:",omitempty"`
 }
 
@@ -69,7 +69,7 @@ type Version struct {
 	Sealed                      []byte `json:",omitempty"`
 }
 
-// Path returns a name with a first slash.
+// Path returns name with a leading slash.
 func Path(name string) string { return "/" + strings.TrimPrefix(name, "/") }
 
 func resource(name string) string { return "parameter" + Path(name) }
@@ -79,7 +79,7 @@ func versionName(name string, number int64) string {
 	return fmt.Sprintf("%s:%019d", Path(name), number)
 }
 
-// Load returns a parameter, or nil if it does not exist. The commit depends on the parameter staying as it is.
+// Load returns a parameter, or nil if it does not exist. The commit fails if the parameter changes concurrently.
 func Load(tx table.Tx, name string) (*Parameter, error) { return parameters.Load(tx, Path(name)) }
 
 // List returns parameters in the order of their paths, which are the names of the rows.
@@ -132,7 +132,7 @@ var tagRules = tags.Rules{
 	TooMany:   tags.Refusal{Reason: "TooManyTagsError", Message: "A parameter can have at most 50 tags."},
 }
 
-// Tag sets the given tags and removes others.
+// Tag adds the tags in set and deletes the keys in remove.
 func (p *Parameter) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	if p.Tags, err = tagRules.Add(p.Tags, set); err != nil {
 		return err

@@ -35,8 +35,8 @@ func (s *Service) ARN(account, name string) string {
 	return arn.Format("ssm", s.Region, account, resource(name))
 }
 
-// Split divides how a request refers to a version into the name of the parameter and a selector, which may be empty.
-// The name may be given as its ARN.
+// Split parses a reference of the form name[:selector], where the selector is a version number or a label. The name may
+// be an ARN.
 func (s *Service) Split(account, ref string) (name, selector string) {
 	if rest, ok := strings.CutPrefix(ref, s.ARN(account, "")); ok {
 		ref = "/" + rest
@@ -45,7 +45,7 @@ func (s *Service) Split(account, ref string) (name, selector string) {
 	return name, selector
 }
 
-// Permission returns the request to IAM for an action on the parameter with a name. p is nil if it does not exist.
+// Permission builds the IAM authorization request for an action on the named parameter. p is nil if it does not exist.
 func (s *Service) Permission(account, action, name string, p *Parameter, keys tags.Conditions) iam.Request {
 	q := iam.Request{Action: action, Resource: s.ARN(account, name), Context: maps.Collect(maps.All(keys))}
 	tags.AddResource(q.Context, tags.FromMap(opt.Value(p).Tags), "ssm")
@@ -152,7 +152,7 @@ func (s *Service) encrypt(
 	}
 	key, err := s.KMS.Find(ctx, who.AccountID, v.KeyID)
 	if errs.ReasonOf(err) == kms.NotFound && kms.Foreign(who.AccountID, v.KeyID) {
-		err = errs.New(errs.Denied, iam.AccessDenied, "") // as if the key existed
+		err = errs.New(errs.Denied, iam.AccessDenied, "") // do not reveal whether another account's key exists
 	}
 	if err == nil {
 		err = key.AuthorizeService(ctx, s.IAM.Authorize, use)

@@ -17,14 +17,15 @@ import (
 
 const namespace = "AWS/SQS"
 
-// refOf splits the key of a controller, which is an account followed by a name.
+// refOf parses a controller key, which is an account ID followed by a queue name.
 func refOf(key string) Ref { return Ref{key[:12], key[12:]} }
 
 func accountOf(_ context.Context, key string) (string, error) { return refOf(key).Account, nil }
 
 // Run expires messages, runs message move tasks, and records the depths of the queues, until ctx is done.
 func (s *Service) Run(ctx context.Context) {
-	// The first sweep gives a new or purged queue a head, so that its depth is recorded before it has a message.
+	// The first sweep creates the spool head row (the message counters) of a new or purged queue, so that its depth is
+	// recorded before it has a message.
 	none := func(context.Context, func(string)) error { return nil }
 	sweeper := controller.New(controller.Config[string]{
 		Name: "queue-retention", Logger: s.Logger, Metrics: s.Metrics, Workers: 4, Reconcile: s.sweep,
@@ -77,7 +78,8 @@ func (s *Service) survey(ctx context.Context, minute time.Time, sweep func(key s
 		}
 		sweep(account + name)
 		calls.Go(func() error {
-			out, err := s.Spools.Do(ctx, &spool.Request{Spec: spec, Sweep: true}) // spec has no retention
+			// spec has no retention, so this expires no messages.
+			out, err := s.Spools.Do(ctx, &spool.Request{Spec: spec, Sweep: true})
 			if err == nil {
 				record(out)
 			}

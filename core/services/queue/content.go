@@ -16,7 +16,7 @@ import (
 // Attribute is an attribute of a message. The value of a binary attribute has any bytes.
 type Attribute struct{ Type, Value string }
 
-// Kind returns the type without its label: String, Number or Binary.
+// Kind returns the type without its custom suffix: String, Number or Binary.
 func (a Attribute) Kind() string {
 	kind, _, _ := strings.Cut(a.Type, ".")
 	return kind
@@ -70,7 +70,8 @@ func decodeContent(b []byte) (Content, error) {
 type Cipher struct {
 	IAM *iam.Service
 	KMS *kms.Service
-	// Via names the service, and ContextKey the ARN of its resource in the encryption context that policies see.
+	// Via is the calling service. ContextKey is the KMS encryption context key under which policies see the resource
+	// ARN.
 	Via, ContextKey string
 }
 
@@ -83,7 +84,7 @@ func (c Cipher) Key(ctx context.Context, who iam.Principal, action, resource, na
 	use := kms.Use{Principal: &who, Action: action, Via: c.Via, Context: map[string]string{c.ContextKey: resource}}
 	key, err := c.KMS.Find(ctx, account, name)
 	if errs.ReasonOf(err) == kms.NotFound && kms.Foreign(account, name) {
-		err = errs.New(errs.Denied, iam.AccessDenied, "") // as if the key existed
+		err = errs.New(errs.Denied, iam.AccessDenied, "") // do not reveal whether another account's key exists
 	}
 	if err == nil {
 		err = key.AuthorizeService(ctx, c.IAM.Authorize, use)
@@ -107,7 +108,7 @@ func cipherOf(k kms.DataKey) cipher.AEAD {
 	return aead
 }
 
-// Seal encrypts a message of an account with a result of [Cipher.Key].
+// Seal encrypts an account's message under key, which must come from [Cipher.Key].
 func (c Cipher) Seal(ctx context.Context, account, key string, content *Content) ([]byte, error) {
 	data, sealed, err := c.KMS.Generate(ctx, keyID(key), []byte("message/"+account))
 	if err != nil {

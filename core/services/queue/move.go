@@ -17,7 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/queue/spool"
 )
 
-// moves holds the last tasks of each dead-letter queue, the newest first. Only that one can be running.
+// moves holds the latest message move tasks of each dead-letter queue, the newest first. Only the newest can be
+// running.
 var moves = table.Table[[]Move]{Prefix: "queue.m", Authority: moveAuthority}
 
 // MaxMoves is how many tasks of a queue are kept.
@@ -37,7 +38,7 @@ type Move struct {
 	Moved, ToMove   int64 // Moved is written after the messages, so a crash can leave it too low
 }
 
-// NoResource returns the error for a parameter of a task that names no queue.
+// NoResource returns the error for a move task parameter that names a nonexistent queue.
 func NoResource(parameter string) error {
 	return errs.New(errs.NotFound, "ResourceNotFoundException",
 		"The resource that you specified for the %s parameter doesn't exist.", parameter)
@@ -90,7 +91,7 @@ func (s *Service) checkHasSources(tx table.Tx, q *Queue) error {
 	return Invalid("Source queue must be configured as a Dead Letter Queue.")
 }
 
-// destination returns the queue with an ARN, if a principal may move the messages of another queue there.
+// destination returns the queue whose ARN is name, after checking that who may move messages to it from the queue from.
 func (s *Service) destination(ctx context.Context, who iam.Principal, from *Queue, name string) (*Queue, error) {
 	if r, _ := s.ParseARN(name); r.Account != from.Account {
 		return nil, ErrNotFound
@@ -179,7 +180,7 @@ func IsTemporary(err error) bool {
 		slices.Contains([]errs.Kind{errs.Unavailable, errs.Canceled, errs.Limit}, errs.KindOf(err))
 }
 
-// moveSome moves the messages of one second.
+// moveSome moves up to one second's worth of messages at the task's rate, with the permissions of the task's creator.
 func (s *Service) moveSome(ctx context.Context, q *Queue, m *Move) (moved int, done bool, _ error) {
 	who, err := s.IAM.Resume(ctx, m.Author)
 	if err != nil {

@@ -49,7 +49,8 @@ func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, er
 	return Policy{text, named}, err
 }
 
-// Permission returns the request to IAM for an action on a resource with this policy and some tags.
+// Permission builds the IAM authorization request for an action on a resource that has this policy and the tags in
+// have.
 func (p Policy) Permission(
 	action, resource string, have map[string]string, given tags.Conditions,
 ) (r iam.Request, err error) {
@@ -65,7 +66,8 @@ func (p Policy) Permission(
 	return r, err
 }
 
-// ServicePrincipal returns the principal of a service that sends a message about its resource in an account.
+// ServicePrincipal returns the principal of an AWS service that sends a message on behalf of account's resource with
+// the ARN source.
 func ServicePrincipal(account, source string) iam.Principal {
 	a, _ := arn.Parse(source)
 	name := a.Service + ".amazonaws.com"
@@ -100,11 +102,11 @@ func (p Policy) split() (document object, statements []object) {
 // Grant is a statement that AddPermission adds.
 type Grant struct {
 	Resource          string
-	Accounts, Actions []string // the actions have no prefix
+	Accounts, Actions []string // the actions have no service prefix
 }
 
-// Edit adds the statement with a label, or removes it if g is nil. It reports false, and changes nothing, if the label
-// is already there or absent. The other statements keep the principals that they have named.
+// Edit adds a statement with the Sid label, or removes it if g is nil. It reports false, and changes nothing, if the
+// label to add exists or the label to remove does not. The other statements stay bound to the same principals.
 func (p *Policy) Edit(label string, g *Grant) (bool, error) {
 	document, statements := p.split()
 	before := len(statements)

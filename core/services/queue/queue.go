@@ -1,5 +1,5 @@
-// Package queue keeps the SQS queues: their settings in the control shard, and their messages in spools. Package topic
-// shares its [Policy] and its [Cipher].
+// Package queue keeps the SQS queues: their settings in the control shard, and their messages in per-queue message
+// stores (package spool). Package topic shares its [Policy] and its [Cipher].
 //
 // # Guarantees
 //
@@ -133,7 +133,7 @@ func (s *Service) ParseARN(text string) (Ref, bool) {
 	return Ref{a.Account, a.Resource}, true
 }
 
-// latest reads single rows, which is faster than a view.
+// latest is a table.Reader that does point reads, which is faster than opening a view.
 type latest func(key []byte) (kv.Value, error)
 
 func (get latest) Get(key []byte) (kv.Value, error) { return get(key) }
@@ -163,7 +163,7 @@ func List(tx table.Tx, names table.Range) iter.Seq2[table.Row[Queue], error] {
 	return queues.List(tx.View, tx.Account, names)
 }
 
-// Permission returns the request to IAM for an action on a queue. q is nil if the queue does not exist.
+// Permission builds the IAM authorization request for an action on a queue. q is nil if the queue does not exist.
 func (s *Service) Permission(action string, r Ref, q *Queue, given tags.Conditions) (iam.Request, error) {
 	have := opt.Value(q)
 	return have.Policy.Permission(action, s.ARN(r), have.Tags, given)
@@ -186,7 +186,7 @@ func seconds(n int) time.Duration { return time.Duration(n) * time.Second }
 
 var validName = regexp.MustCompile(`^[\w-]+(\.fifo)?$`)
 
-// Create creates a queue. If old is the queue with that name, Create only checks that it has the attributes.
+// Create creates a queue. If one with that name exists (old is not nil), Create only checks that its attributes match.
 func (s *Service) Create(
 	ctx context.Context, tx table.Tx, old *Queue, name string, attributes map[string]string, set tags.Set,
 ) error {
@@ -245,7 +245,7 @@ var tagRules = tags.Rules{
 	TooMany:  tags.Refusal{Reason: InvalidValue, Message: "Too many tags added for queue."},
 }
 
-// Tag sets the given tags and removes others.
+// Tag adds the tags in set and deletes the keys in remove.
 func (q *Queue) Tag(tx table.Tx, set tags.Set, remove []string) (err error) {
 	for _, t := range set {
 		if t.Key == "" || utf8.RuneCountInString(t.Key) > 128 || utf8.RuneCountInString(t.Value) > 256 {

@@ -23,7 +23,8 @@ type Receive struct {
 	Caller                Caller
 }
 
-// Caller is the request of a long poll. *awsjson.Request implements it and documents the methods.
+// Caller is the API request behind a long poll, which is parked while the poll waits. *awsjson.Request implements it
+// and documents the methods.
 type Caller interface {
 	Park() <-chan struct{}
 	Unpark(context.Context) bool
@@ -44,7 +45,7 @@ func (r *Receive) check() error {
 		checkToken("ReceiveRequestAttemptId", r.Attempt))
 }
 
-// Receive returns messages, and may wait for them. After a wait it checks again that the caller has the right.
+// Receive returns messages, and may wait for them. After a wait it authorizes the caller again.
 func (s *Service) Receive(ctx context.Context, who iam.Principal, q *Queue, r Receive) ([]Incoming, error) {
 	if err := r.check(); err != nil {
 		return nil, err
@@ -103,8 +104,8 @@ func (s *Service) receiveOnce(ctx context.Context, who iam.Principal, q *Queue, 
 	return s.Spools.Do(ctx, &spool.Request{Spec: spec, Receive: want})
 }
 
-// open decrypts messages, which may have a previous key of the queue. One that cannot be read is omitted, with the rest
-// of its FIFO group. That is an error only if no message remains.
+// open decrypts messages, which may be encrypted under a KMS key that the queue used earlier. One that cannot be read
+// is omitted, with the rest of its FIFO group. That is an error only if no message remains.
 func (s *Service) open(
 	ctx context.Context, who iam.Principal, q *Queue, messages []spool.Message,
 ) (all []Incoming, failure error) {
@@ -131,7 +132,7 @@ func (s *Service) open(
 	return all, nil
 }
 
-// SequenceNumber returns that attribute of a message, or "" unless the queue or topic is FIFO.
+// SequenceNumber returns a message's SequenceNumber attribute, or "" unless the queue or topic is FIFO.
 func (r Ref) SequenceNumber(m spool.Message) string {
 	if !r.FIFO() {
 		return ""
@@ -139,7 +140,8 @@ func (r Ref) SequenceNumber(m spool.Message) string {
 	return strconv.FormatInt(m.Number, 10)
 }
 
-// handle returns a receipt with a checksum that includes the queue. The receipt's nonce keeps others from guessing it.
+// handle encodes r as a receipt handle, with a checksum that ties it to the queue. The receipt's nonce keeps others
+// from guessing it.
 func (q *Queue) handle(r spool.Receipt) string {
 	b, _ := binary.Append(nil, binary.BigEndian, []int64{r.Number, r.Nonce, r.Receives}) // the size is fixed
 	sum := crc32.ChecksumIEEE(append([]byte(q.Account+q.Name), b...))
@@ -154,7 +156,7 @@ type Change struct {
 
 func (q *Queue) parseChange(c Change) (spool.Change, error) {
 	parsed := spool.Change{Delete: c.Visibility == nil, Hide: seconds(opt.Value(c.Visibility))}
-	b, _ := base64.StdEncoding.DecodeString(c.Handle) // the comparison finds any fault
+	b, _ := base64.StdEncoding.DecodeString(c.Handle) // a bad encoding fails the comparison below
 	if _, err := binary.Decode(b, binary.BigEndian, &parsed.Receipt); err != nil ||
 		q.handle(parsed.Receipt) != c.Handle {
 		return parsed, errs.New(errs.Invalid, "ReceiptHandleIsInvalid",

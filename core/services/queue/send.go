@@ -22,7 +22,8 @@ type Outgoing struct {
 	Delay                *int // seconds
 }
 
-// Identify returns the message without its body, for a spool. A FIFO queue or topic gives it a deduplication ID.
+// Identify returns a spool.Outgoing with m's group and, if fifo is set, its deduplication key, which defaults to the
+// SHA-256 of the body. perGroup scopes deduplication to the message group. The caller fills in the body.
 func (m *Outgoing) Identify(fifo, perGroup bool) spool.Outgoing {
 	o := spool.Outgoing{Group: opt.Value(m.Group)}
 	if m.System == nil {
@@ -41,13 +42,13 @@ func (m *Outgoing) Identify(fifo, perGroup bool) spool.Outgoing {
 	return o
 }
 
-// IsToken reports whether a member is absent, or is valid as the ID of a group, a deduplication or an attempt.
+// IsToken reports whether id is nil or a valid MessageGroupId, MessageDeduplicationId or ReceiveRequestAttemptId.
 func IsToken(id *string) bool {
 	return id == nil ||
 		*id != "" && len(*id) <= 128 && !strings.ContainsFunc(*id, func(c rune) bool { return c <= ' ' || c > '~' })
 }
 
-// IsEntryID reports whether a text is valid as the ID of an entry of a batch, or as the label of a permission.
+// IsEntryID reports whether id is a valid batch entry ID or AddPermission label.
 func IsEntryID(id string) bool {
 	return len(id) <= 80 && validName.MatchString(id) && !strings.Contains(id, ".")
 }
@@ -73,7 +74,7 @@ func Missing(name string) error {
 	return errs.New(errs.Invalid, "MissingParameter", "The request must contain the parameter %s.", name)
 }
 
-// CheckOrdering returns an error if a message lacks what a FIFO queue needs.
+// CheckOrdering returns an error if a message lacks the group ID or deduplication ID that a FIFO queue requires.
 func (q *Queue) CheckOrdering(m *Outgoing) error {
 	switch {
 	case !q.FIFO():

@@ -66,7 +66,7 @@ var (
 	}
 )
 
-// Setting returns an attribute that can be set.
+// Setting returns the value of a settable attribute, or its default.
 func (q *Queue) Setting(name string) string {
 	if name == "Policy" {
 		return q.Policy.Text
@@ -88,7 +88,7 @@ func invalidAttribute(name, reason string) error {
 	return errs.New(errs.Invalid, "InvalidAttributeValue", "Invalid value for the parameter %s.%s", name, reason)
 }
 
-// apply checks attributes and gives them to q.
+// apply validates the given attributes and sets them on q.
 func (s *Service) apply(ctx context.Context, tx table.Tx, q *Queue, given map[string]string) error {
 	q.Settings, q.Modified = maps.Collect(maps.All(q.Settings)), time.Now().Unix()
 	for _, name := range slices.Sorted(maps.Keys(given)) {
@@ -125,7 +125,7 @@ func (s *Service) apply(ctx context.Context, tx table.Tx, q *Queue, given map[st
 	return nil
 }
 
-// normalize checks the name and the form of an attribute, and returns its value in one spelling.
+// normalize validates an attribute's name and value, and returns the value in canonical form.
 func (q *Queue) normalize(name, value string) (string, error) {
 	d, known := settings[name]
 	n, notNumber := strconv.Atoi(value)
@@ -188,7 +188,7 @@ type Redrive struct {
 	MaxReceives json.Number `json:"maxReceiveCount"`
 }
 
-// Redrive returns where the dead letters of a queue go. The target is empty if the queue keeps them.
+// Redrive returns the queue's redrive policy. Target is empty if there is no dead-letter queue.
 func (q *Queue) Redrive() (r Redrive) {
 	if text := q.Settings[redrivePolicy]; text != "" {
 		_ = json.Unmarshal([]byte(text), &r) // already validated by apply

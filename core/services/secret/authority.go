@@ -2,7 +2,7 @@ package secret
 
 import "github.com/aureole-cloud/aureole/core/resource/table"
 
-// deletionWork, followed by the name of a secret, names its scheduled deletion in a recovery.
+// deletionWork, followed by a secret's name, identifies its scheduled deletion, which compromise recovery can suspend.
 const deletionWork = "secretsmanager:secret-deletion/"
 
 func secretAuthority(name string, s *Secret) []table.Authority {

@@ -15,7 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Schedule begins the recovery window of a secret, and returns its end. A window that has begun is left unchanged.
+// Schedule schedules a secret for deletion, and returns the end of its recovery window. A window that has begun is left
+// unchanged.
 func (svc *Service) Schedule(tx table.Tx, s *Secret, days int64) (time.Time, error) {
 	if end, err := deletions.Load(tx, s.Name); end != nil || err != nil {
 		return opt.Value(end), err

@@ -23,7 +23,7 @@ func (svc *Service) Key(ctx context.Context, account, id string) (kms.Key, error
 	id = cmp.Or(id, defaultKey)
 	key, err := svc.KMS.Find(ctx, account, id)
 	if errs.ReasonOf(err) == kms.NotFound && kms.Foreign(account, id) {
-		err = errs.New(errs.Denied, iam.AccessDenied, "") // as if the key existed
+		err = errs.New(errs.Denied, iam.AccessDenied, "") // do not reveal whether another account's key exists
 	}
 	return key, err
 }
@@ -103,8 +103,8 @@ func (svc *Service) decrypt(
 	return plain, keyError(decryptionFailure, err)
 }
 
-// SetKey changes the key of a secret. As in AWS, the versions with AWS's three stages are encrypted again, if the
-// caller can decrypt them. The caller must save the secret.
+// SetKey changes the key of a secret. As in AWS, the versions labeled AWSCURRENT, AWSPREVIOUS or AWSPENDING are
+// re-encrypted, if the caller can decrypt them. The caller must save the secret.
 func (svc *Service) SetKey(ctx context.Context, tx table.Tx, who iam.Principal, s *Secret, id string) error {
 	if id == s.KeyID {
 		return nil

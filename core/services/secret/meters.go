@@ -8,7 +8,7 @@ import (
 // The usage types of AWS.
 const secretUsage, callUsage = "AWSSecretsManager-Secrets", "AWSSecretsManagerAPIRequest"
 
-// usage is nothing for a secret that is to be deleted, as in AWS.
+// usage returns the secret's billable usage. As in AWS, a secret scheduled for deletion is free.
 func (s *Secret) usage() []meter.Level {
 	if !s.Deleted.IsZero() {
 		return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Permission returns the request to IAM for an action on a secret, with the secret's policy.
+// Permission builds the IAM authorization request for an action on a secret, with the secret's policy.
 func (svc *Service) Permission(s *Secret, keys tags.Conditions) (q iam.Request, err error) {
 	q = iam.Request{Resource: svc.ARN(s), ResourceAccount: s.Account, Context: keys, Named: s.Named}
 	tags.AddResource(keys, tags.FromMap(s.Tags), "secretsmanager")

@@ -4,7 +4,8 @@
 //
 //   - The value of a version never changes. A version with a stage is never dropped.
 //   - Every value is encrypted with a KMS key, which the caller must be allowed to use, is bound to its secret and its
-//     version, and is then sealed with the master key. No host gets a row, and no error shows a value.
+//     version, and is then sealed with the master key. Secrets are not replicated to compute-only hosts, and no error
+//     shows a value.
 //   - A secret that is scheduled for deletion stays until its recovery window has certainly passed.
 //
 // # Out of scope
@@ -73,10 +74,10 @@ type Secret struct {
 	Description      string `json:",omitempty"`
 	KeyID            string `json:",omitempty"` // as the request has named the key; empty for the default key
 	Created, Changed time.Time
-	Accessed         time.Time         `json:",omitzero"`  // a day
+	Accessed         time.Time         `json:",omitzero"`  // day of the last access
 	Deleted          time.Time         `json:",omitzero"`  // when the deletion was scheduled
 	Versions         []Version         `json:",omitempty"` // the oldest first
-	Stages           map[string]string // the IDs of versions
+	Stages           map[string]string // maps staging labels to version IDs
 	Tags             map[string]string // nil if it has never had any
 	Policy           string            `json:",omitempty"`
 	Named            map[string]string `json:",omitempty"` // see iam.Service.Named
@@ -111,7 +112,7 @@ var (
 	validARN  = regexp.MustCompile(`^arn:aws:secretsmanager:([\w-]+):(\d{12}):secret:(.+)$`)
 )
 
-// CheckName returns an error unless a secret can have a name.
+// CheckName returns an error unless name is a valid secret name.
 func CheckName(name string) error {
 	if !validName.MatchString(name) {
 		return Refuse("ValidationException", "Invalid name. Must be a valid name containing alphanumeric characters, "+
@@ -121,7 +122,7 @@ func CheckName(name string) error {
 }
 
 // Find returns the secret with a name, an ARN, or an ARN without its suffix. If there is none, it returns a new secret
-// that is not stored. The commit depends on the secret staying as it is.
+// that is not stored. The commit fails if the secret changes concurrently.
 func (svc *Service) Find(tx table.Tx, name string) (*Secret, error) {
 	suffix := noSuffix
 	if m := validARN.FindStringSubmatch(name); m != nil {
@@ -168,7 +169,7 @@ var tagRules = tags.Rules{
 	TooMany:   tags.Refusal{Reason: InvalidParameter, Message: "A secret can have at most 50 tags."},
 }
 
-// Tag sets the given tags, removes others, and saves the secret.
+// Tag adds the tags in set, deletes the keys in remove, and saves the secret.
 func (s *Secret) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	if len(set) > 0 {
 		if s.Tags, err = tagRules.Add(s.Tags, set); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/table"
 )
 
-// The stages with a meaning.
+// The staging labels that AWS defines.
 const (
 	Current  = "AWSCURRENT"
 	previous = "AWSPREVIOUS"
@@ -32,7 +32,7 @@ type Version struct {
 	Binary   bool   `json:",omitempty"`
 	Key      string `json:",omitempty"` // an ARN; empty for the default key
 	Created  time.Time
-	Accessed time.Time `json:",omitzero"` // a day
+	Accessed time.Time `json:",omitzero"` // day of the last access
 }
 
 // valueName returns a version's row name. The separator is a colon, which names cannot contain.
@@ -74,7 +74,7 @@ func (s *Secret) Select(id, stage string) (*Version, error) {
 	return v, nil
 }
 
-// attach moves stages to a version.
+// attach moves staging labels to a version. The version that loses AWSCURRENT gets AWSPREVIOUS.
 func (s *Secret) attach(id string, stages ...string) error {
 	if old := s.Stages[Current]; slices.Contains(stages, Current) && old != "" && old != id {
 		s.Stages[previous] = old
@@ -169,7 +169,8 @@ func (svc *Service) Put(ctx context.Context, tx table.Tx, who iam.Principal, s *
 func (svc *Service) Read(ctx context.Context, tx table.Tx, who iam.Principal, s *Secret, v *Version) ([]byte, error) {
 	plain, err := svc.decrypt(ctx, tx, who, s, v)
 	if today := now().Truncate(24 * time.Hour); err == nil && today.After(v.Accessed) {
-		// The note has a commit of its own, which may fail: secrets must be readable while the metadata store is full.
+		// The access date is written in a separate commit, which may fail: secrets must be readable while the metadata
+		// store is full.
 		_ = svc.Tables.Update(ctx, s.Account, func(tx table.Tx) error {
 			s, err := secrets.Load(tx, s.Name)
 			if s == nil || s.Version(v.ID) == nil || !today.After(s.Version(v.ID).Accessed) {

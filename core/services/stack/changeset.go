@@ -24,23 +24,23 @@ const (
 	maxChangeSetBytes = 4 << 20
 )
 
-// Executed replaces the name in Stack.ChangeSets for the change set of the last operation.
+// Executed is the key in Stack.ChangeSets under which the last executed change set is kept, in place of its name.
 const Executed = ""
 
 // ChangeSet is a proposed stack version that has not been executed, with its planned changes.
 type ChangeSet struct {
-	ID, Name, ARN string // the ID is also that of the version
+	ID, Name, ARN string // ID is also the ID of the proposed Version
 	Stack         string // ARN
 	Kind          string // CREATE, UPDATE or IMPORT
 	Description   string `json:",omitempty"`
-	Token         string `json:",omitempty"` // token of the client
+	Token         string `json:",omitempty"` // client request token
 	Created       time.Time
 	Role          string `json:",omitempty"`
 	OnFailure     string `json:",omitempty"`
 
 	IncludeNested, ImportExisting bool `json:",omitempty"`
 
-	Phase   int    // phase of the stack that the changes are for
+	Phase   int    // the Stack.Phase against which the changes were computed
 	Failure string `json:",omitempty"` // why the change set cannot be executed
 	// Changes omits property values. Precise includes them, and omits changes whose values turn out to be equal.
 	Changes, Precise []*Change
@@ -52,7 +52,7 @@ type Import struct {
 	Identifier      map[string]string
 }
 
-// ExecutionStatus returns the status of that name in AWS's API.
+// ExecutionStatus returns the change set's ExecutionStatus as the AWS API reports it.
 func (cs *ChangeSet) ExecutionStatus(st *Stack) string {
 	switch executed := st.Operation.ChangeSet == cs.ARN; {
 	case cs.Failure != "":
@@ -69,7 +69,7 @@ func (cs *ChangeSet) ExecutionStatus(st *Stack) string {
 	return "EXECUTE_FAILED"
 }
 
-// ChangeSet returns the change set with an ARN if st is nil, or else that of the stack with a name, or nil.
+// ChangeSet looks up a change set by name within st, or by ARN if st is nil. It returns nil if there is none.
 func (s *Service) ChangeSet(ctx context.Context, account string, st *Stack, name string) (*ChangeSet, error) {
 	id := idIn(name)
 	if st != nil {
@@ -82,8 +82,8 @@ func (s *Service) ChangeSet(ctx context.Context, account string, st *Stack, name
 	return cs, nil
 }
 
-// CreateChangeSet completes and stores a change set. who is the [Service.Actor]. The stack may be one of
-// [Service.NewStack].
+// CreateChangeSet computes the changes of cs and stores it. who is the [Service.Actor]. The stack may be an unstored
+// one from [Service.NewStack].
 func (s *Service) CreateChangeSet(
 	ctx context.Context, who iam.Principal, known *Stack, v *Version, cs *ChangeSet, imports []Import,
 ) error {
@@ -159,7 +159,8 @@ func (p *planner) describe(ctx context.Context, cs *ChangeSet) (err error) {
 	return nil
 }
 
-// adopt sets Version.Adopt. With existing, it adds the retained resources whose custom names exist.
+// adopt records the resources to import in Version.Adopt. If existing (ImportExistingResources) is set, it also imports
+// new resources that have a Retain policy and whose custom name already exists.
 func (p *planner) adopt(ctx context.Context, imports []Import, existing bool) error {
 	asked, t := len(imports), p.next.parsed
 	for _, name := range p.graph.order {
@@ -209,7 +210,7 @@ func (p *planner) identify(ctx context.Context, i Import) (string, error) {
 // arn returns the attribute Arn, or "".
 func (s *State) arn() string { return template.Text(s.Attributes["Arn"]) }
 
-// checkUnmanaged returns an error if a version imports a resource twice, or a resource that a stack has.
+// checkUnmanaged returns an error if a version imports a resource twice, or a resource that already belongs to a stack.
 func (s *Service) checkUnmanaged(ctx context.Context, st *Stack, v *Version) (taken error) {
 	if len(v.Adopt) == 0 {
 		return nil
@@ -282,7 +283,7 @@ func (st *Stack) deleteChangeSet(tx table.Tx, id string) error {
 	return changeSets.Delete(tx, id)
 }
 
-// deleteChangeSets deletes all change sets except that with an id.
+// deleteChangeSets deletes the stack's change sets, other than the one whose ID is except.
 func (st *Stack) deleteChangeSets(tx table.Tx, except string) error {
 	for _, id := range st.ChangeSets {
 		if id != except {

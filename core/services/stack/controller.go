@@ -39,7 +39,7 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 	})
 }
 
-// reconcile runs one round of a stack, and returns the time until the next.
+// reconcile runs one round of a stack's operation (see run.round), and returns the time until the next.
 func (s *Service) reconcile(ctx context.Context, k key, runs *runCache, log *slog.Logger) (time.Duration, error) {
 	keep := false
 	defer func() { // also after a panic, which leaves the run in an unknown state
@@ -107,8 +107,8 @@ func (s *Service) watch() controller.Source[key] {
 	})
 }
 
-// run is the work on one phase of a stack. It keeps the stack's resources in memory, so that a round costs no more than
-// its steps.
+// run is the controller's state for one phase of a stack, that is, the time spent in one status. It caches the stack's
+// resources, so that each round does not have to reload them.
 type run struct {
 	*Service
 	log     *slog.Logger
@@ -116,12 +116,12 @@ type run struct {
 	stack   *Stack // as of the last commit
 	version *Version
 	eval    *evaluator
-	graph   *graph // nil unless the phase goes towards the version
+	graph   *graph // nil during a rollback or a deletion
 	tasks   map[string]*task
 	order   []*task
 
 	templateMemory int          // estimated bytes of eval and graph
-	secretBytes    atomic.Int64 // secret bytes of all tasks
+	secretBytes    atomic.Int64 // total size of the resolved secrets of all tasks
 
 	who     iam.Principal // the principal that this round acts as
 	noActor error
@@ -133,12 +133,12 @@ type run struct {
 	more                         bool // further resources can be planned at once
 	over                         bool // the phase has ended, or another run has taken over
 
-	// to be committed, with the tasks that are dirty
+	// Pending changes, which the next commit writes together with the dirty tasks.
 	events       []Event
 	abandoned    int
-	spentSignals []string // tokens
+	spentSignals []string // tokens of the resources whose signals are to be deleted
 
-	claims map[string]bool // claims that were listed when the round began
+	claims map[string]bool // resource name reservations listed when the round began; see claims.go
 }
 
 // claim makes a new run the owner of a stack. It returns nil if the stack has no work.

@@ -2,9 +2,9 @@
 //
 // # The problem
 //
-// A stack makes its resources by calls of other services, and each call has a commit of its own. The server can die
-// between such a call and the commit that records its result. Repeating the call would make a second VPC. Forgetting
-// the call would leak the first. And a rollback that deletes by name could delete a bucket that was there before.
+// A stack creates its resources by calling other services, and each call commits separately. The server can die between
+// such a call and the commit that records its result. Repeating the call would make a second VPC. Forgetting the call
+// would leak the first. And a rollback that deletes by name could delete a bucket that was there before.
 //
 // # Example
 //

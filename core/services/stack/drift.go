@@ -18,10 +18,10 @@ import (
 // maxDifferences is how many differences the drift of a resource lists.
 const maxDifferences = 100
 
-// Detection is the result of the last search for drift in a stack.
+// Detection is the result of the last drift detection on a stack.
 type Detection struct {
 	Time    time.Time
-	Drifted int      // resources
+	Drifted int      // number of drifted resources
 	Failed  []string `json:",omitempty"` // logical ids
 }
 
@@ -38,7 +38,7 @@ type Drift struct {
 // Difference is AWS's PropertyDifference.
 type Difference struct{ Path, Expected, Actual, Kind string }
 
-// Drifts calls yield with the last results for the resources of a stack after a logical id, and with the logical ids.
+// Drifts calls yield with each resource's latest drift result and logical ID, starting after the logical ID after.
 func (s *Service) Drifts(ctx context.Context, st *Stack, after string, yield func(*Drift, string) bool) error {
 	return each(ctx, s, &drifts, st.Account, st.row(""), after, yield)
 }
@@ -129,11 +129,11 @@ func Covers(expected, actual any) bool {
 
 type comparison struct {
 	found []Difference
-	steps int // steps that are left
+	steps int // remaining work budget
 }
 
-// covers reports whether an actual value has all that is expected, and lists the differences if record is set. Members
-// that a template does not give may have any value. The order of lists does not count.
+// covers reports whether an actual value contains everything in expected, and lists the differences if record is set.
+// Fields that the template omits may have any value. The order of lists does not count.
 func (c *comparison) covers(at string, expected, actual any, record bool) bool {
 	if c.steps--; c.steps < 0 {
 		return true
@@ -174,7 +174,8 @@ func (c *comparison) covers(at string, expected, actual any, record bool) bool {
 	return same
 }
 
-// sameScalar allows for the spellings of numbers and booleans, and for a false that a service omits.
+// sameScalar compares two scalars, tolerating different spellings of numbers and booleans. An omitted value equals
+// false.
 func sameScalar(expected, actual string) bool {
 	if strings.Contains(expected, ".") {
 		if n, err := strconv.ParseFloat(expected, 64); err == nil && strconv.FormatFloat(n, 'f', -1, 64) == actual {

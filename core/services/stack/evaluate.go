@@ -16,7 +16,7 @@ import (
 const (
 	// maxStackBytes is the maximum size of the evaluated declarations of a stack.
 	maxStackBytes = 4 << 20
-	// maxLookups is how many different things a template may look up.
+	// maxLookups limits the distinct values outside the stack that a template may look up.
 	maxLookups = 1000
 )
 
@@ -31,7 +31,7 @@ const (
 // finder caches lookups, so that all resources get the same value.
 type finder struct {
 	*Service
-	importer *Stack // if not nil, it becomes a user of the exports that are found
+	importer *Stack // if not nil, it is recorded as an importer of the exports that are found
 	found    map[string]any
 }
 
@@ -57,8 +57,8 @@ func (f *finder) lookup(ctx context.Context, who iam.Principal, function string,
 	return v, err
 }
 
-// evaluator evaluates the declarations of a version. Until connect is called, all that is not in the version is
-// Unknown.
+// evaluator evaluates the template of a stack version. Until connect is called, resource attributes and external
+// lookups evaluate to template.Unknown.
 type evaluator struct {
 	*template.Scope
 	find    *finder
@@ -67,7 +67,7 @@ type evaluator struct {
 	spent   map[string]int // bytes of each evaluated declaration
 	total   int
 
-	// of the declaration that is being evaluated
+	// The references, imports and use of secrets in the declaration being evaluated.
 	uses    map[use]bool
 	imports map[string]bool
 	secret  bool
@@ -115,7 +115,7 @@ func (e *evaluator) connect(ctx context.Context, who iam.Principal, physical fun
 		}
 		if kind := e.typeOf(name); slices.Contains(kind.Live, attribute) && live[name] == nil {
 			r := newRequest(who, e.stack, &Resource{LogicalID: name, Type: e.TypeOf(name)}, &Physical{State: p.State})
-			if _, err := kind.Read(ctx, r); transient(err) { // after other errors, the stored value counts
+			if _, err := kind.Read(ctx, r); transient(err) { // after other errors, fall back to the stored value
 				return nil, err
 			}
 			live[name] = r.Attributes
@@ -136,7 +136,7 @@ func (e *evaluator) connect(ctx context.Context, who iam.Principal, physical fun
 	}
 }
 
-// evaluate returns a value, and the same value with its secrets Hidden. The error has no secret.
+// evaluate returns the value of an expression, and a copy with secrets masked. The error reveals no secret.
 func (e *evaluator) evaluate(section string, expression any) (v, masked any, err error) {
 	e.Mask, e.secret = true, false
 	masked, err = e.Evaluate(section, expression)

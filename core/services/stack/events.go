@@ -36,13 +36,14 @@ type Event struct {
 	Reason                      string `json:",omitempty"`
 	Properties                  string `json:",omitempty"` // JSON without secrets
 	Operation                   string
-	Token                       string `json:",omitempty"` // token of the client
+	Token                       string `json:",omitempty"` // client request token
 }
 
-// eventRow returns the name of the row of the nth event. The newest event has the least name.
+// eventRow returns the name of the row of the nth event. The newest event sorts first.
 func (st *Stack) eventRow(n int) string { return st.row(fmt.Sprintf("%010d", math.MaxInt32-n)) }
 
-// Events calls yield with the events of a stack after a position, the newest first, and with their positions.
+// Events calls yield with each event of a stack and its pagination cursor, newest first, starting after the cursor
+// after.
 func (s *Service) Events(ctx context.Context, st *Stack, after string, yield func(*Event, string) bool) error {
 	return each(ctx, s, &events, st.Account, st.row(""), after, yield)
 }
@@ -55,7 +56,7 @@ func (st *Stack) addEvent(tx table.Tx, e Event) error {
 	if len(st.Topics) == 0 {
 		st.Notified = st.Events
 	}
-	// Clients sort events by their times, which have only milliseconds.
+	// Clients sort events by millisecond timestamps, so keep those strictly increasing.
 	e.Time = time.Now().UTC().Truncate(time.Millisecond)
 	if ahead := st.LastEvent.Sub(e.Time); ahead >= 0 && ahead < time.Minute {
 		e.Time = st.LastEvent.Add(time.Millisecond)
@@ -70,7 +71,7 @@ func (st *Stack) addEvent(tx table.Tx, e Event) error {
 	return err
 }
 
-// setStatus begins a new phase. The caller must put the stack.
+// setStatus changes the stack's status, which begins a new phase, and adds an event. The caller must put the stack.
 func (st *Stack) setStatus(tx table.Tx, status, reason string) error {
 	st.Status, st.Reason, st.Abandoned = status, clipReason(reason), 0
 	st.Phase++
@@ -80,8 +81,8 @@ func (st *Stack) setStatus(tx table.Tx, status, reason string) error {
 	})
 }
 
-// notify publishes the events that the stack's topics have not got, at least once. As in AWS, a topic that refuses a
-// message does not stop the stack.
+// notify publishes unsent events to the stack's SNS topics, at least once. As in AWS, a topic that refuses a message
+// does not stop the stack.
 func (r *run) notify(ctx context.Context) error {
 	st := r.stack
 	for r.notified = max(st.Notified, st.Events-maxEvents); r.notified < st.Events; r.notified++ {
@@ -120,7 +121,7 @@ type Signal struct {
 	Reason, Data string `json:",omitempty"`
 }
 
-// Signal stores a signal for a physical resource, and has the stack's steps called again. A second signal with the same
+// Signal stores a signal for a physical resource, and wakes the stack's controller. A second signal with the same
 // UniqueID is ignored. accept gets the resource, or nil, and returns the physical resource or an error.
 func (s *Service) Signal(
 	ctx context.Context, st *Stack, logicalID string, signal Signal, accept func(*Resource) (*Physical, error),

@@ -24,7 +24,7 @@ type Export struct {
 	Importers map[string]string `json:",omitempty"` // names of stacks, by their ids
 }
 
-// Exports calls yield with the exports of an account after a name, and with their names.
+// Exports calls yield with each of an account's exports and its name, starting after the name after.
 func (s *Service) Exports(ctx context.Context, account, after string, yield func(*Export, string) bool) error {
 	return each(ctx, s, &exports, account, "", after, yield)
 }
@@ -35,7 +35,8 @@ func (s *Service) Importers(ctx context.Context, account, name string) ([]string
 	return slices.Sorted(maps.Values(opt.Value(x).Importers)), err
 }
 
-// importValue returns the value of an export. Unless importer is nil, the same commit keeps the export from changing.
+// importValue returns the value of an export. Unless importer is nil, it atomically registers that stack as an
+// importer, which keeps the export from changing.
 func (s *Service) importValue(ctx context.Context, account, name string, importer *Stack) (value string, _ error) {
 	err := s.Tables.Update(ctx, account, func(tx table.Tx) error {
 		x, err := exports.Load(tx, name)

@@ -11,13 +11,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// graph holds the resources of a version whose conditions hold.
+// graph is the dependency graph of the template resources whose conditions are true.
 type graph struct {
 	order []string // each resource after those that it depends on
 	specs map[string]*Spec
 }
 
-// graph returns the resources, or one error with all that the server does not support. e must not be connected.
+// graph builds the dependency graph, or returns one error that lists every unsupported feature. It must be called
+// before e.connect.
 func (e *evaluator) graph() (*graph, error) {
 	problems := slices.Concat(e.UnknownFunctions("Conditions"), e.UnknownFunctions("Outputs"))
 	enabled, invalid := e.enabled("Resources")
@@ -30,7 +31,7 @@ func (e *evaluator) graph() (*graph, error) {
 		}
 		spec, err := e.spec(name)
 		invalid = cmp.Or(invalid, err)
-		if err != nil { // its properties can still be named
+		if err != nil { // the property names can still be checked
 			spec = &Spec{Properties: template.Object{}}
 			written, _ := e.Resource(name)["Properties"].(template.Object)
 			for property := range written {
@@ -94,6 +95,7 @@ func (e *evaluator) unknownAttributes(at ...string) (problems []template.Problem
 	return problems
 }
 
+// sort fills g.order by topological sort, and rejects circular dependencies.
 func (g *graph) sort() error {
 	sorted := map[string]bool{}
 	var visit func(name string, trail []string) error

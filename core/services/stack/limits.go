@@ -18,8 +18,8 @@ const (
 	tooMuchHistory = "The current and previous properties of the resources are too large. Roll the stack back first."
 )
 
-// watchQuota fails the operation once the account's records exceed their quota. The commits of a run are not subject
-// to that quota, because they record what has happened already.
+// watchQuota fails the operation once the account's records exceed their quota. The controller's own commits are not
+// subject to that quota, because they record what has happened already.
 func (r *run) watchQuota(ctx context.Context) error {
 	quotas, account := r.Tables.Quotas, r.stack.Account
 	if quotas == nil {

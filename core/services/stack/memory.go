@@ -9,14 +9,15 @@ import (
 )
 
 const (
-	// maxNestedMemory is how far nested stacks may exceed the account's budget while their ancestors hold all of it.
+	// maxNestedMemory is the limit up to which nested stacks may exceed the account's budget while their ancestors hold
+	// all of it.
 	maxNestedMemory = controller.AccountMemory * 3 / 2
 	// secretCopies is about how many copies of a secret a step makes.
 	secretCopies = 8
 )
 
-// runCache keeps runs between their rounds, within the memory budget of each account. A run that is not kept is loaded
-// again from the metadata store. A runCache is safe for concurrent use.
+// runCache keeps runs (the in-memory state of stack operations) between reconciliations, within the memory budget of
+// each account. A run that is not kept is loaded again from the metadata store. A runCache is safe for concurrent use.
 type runCache struct {
 	budget *controller.Memory
 
@@ -27,7 +28,7 @@ type runCache struct {
 // accountRuns holds the entries of an account by stack ID.
 type accountRuns map[string]cachedRun
 
-// cachedRun is either a run, or the note that a phase waits for memory.
+// cachedRun is either a run, or a placeholder for a stack that is waiting for memory.
 type cachedRun struct {
 	run    *run   // nil while the phase waits
 	memory int    // bytes that the run holds, or that the phase waits for
@@ -52,8 +53,9 @@ func (all accountRuns) usedByOthers(id string) (used int) {
 	return used
 }
 
-// mayStart reports whether an entry fits in the budget, or would wait forever: because it is alone, or because all runs
-// wait for nested stacks.
+// mayStart reports whether a stack's run may start. It may if it fits in the budget, or if it would otherwise wait
+// forever: no other run holds memory, or it is a nested stack and all active runs are parents waiting for nested
+// stacks.
 func (all accountRuns) mayStart(id string, budget int) bool {
 	if used := all.usedByOthers(id); used == 0 || used+all[id].memory <= budget {
 		return true

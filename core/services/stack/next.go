@@ -19,8 +19,8 @@ const (
 	stepImport  stepKind = "import"
 	stepUpdate  stepKind = "update"
 	stepCleanup stepKind = "cleanup"
-	stepDelete  stepKind = "delete"  // Current
-	stepDiscard stepKind = "discard" // the first of Obsolete
+	stepDelete  stepKind = "delete"  // deletes Resource.Current
+	stepDiscard stepKind = "discard" // deletes Resource.Obsolete[0]
 )
 
 // planStep chooses a task's next step, or marks the task done. It calls nothing that changes a resource.
@@ -52,7 +52,8 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 		return err
 	}
 	early := r.graph.specs[t.LogicalID]
-	if template.OpaqueIn([]any{early.Properties, early.CreationPolicy, early.UpdatePolicy}) != "" { // not all checked
+	// Some values were unknown during validation, so check again.
+	if template.OpaqueIn([]any{early.Properties, early.CreationPolicy, early.UpdatePolicy}) != "" {
 		if err := r.eval.Refuse(r.eval.check(t.LogicalID, spec)); err != nil {
 			return err
 		}
@@ -66,7 +67,7 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 		r.beginStep(t, stepImport, true, "Resource import started.")
 		return nil
 	}
-	// After an update has failed without a rollback, the next update may take its replacements back.
+	// After an update has failed without a rollback, the next update may revert to the resource that it replaced.
 	if t.Former != nil && t.kind.Replaces != nil && len(compare(t.kind, &t.Former.Spec, spec).replacing) == 0 {
 		if t.Current != nil {
 			t.Current.Disposal = spec.UpdateReplacePolicy
@@ -116,7 +117,7 @@ func (r *run) remember(t *task) {
 	}
 }
 
-// added reports whether a rollback removes the resource.
+// added reports whether the resource was added since the stack's last stable state, so that a rollback removes it.
 func (r *run) added(t *task) bool { return t.Epoch == r.stack.Epoch }
 
 // planTowards plans the next step that brings a resource nearer to a declaration.
@@ -176,7 +177,7 @@ func (r *run) planRetry(ctx context.Context, t *task, spec *Spec) error {
 	return nil
 }
 
-// addHistory tells an update whether it returns to an earlier state.
+// addHistory sets q.RollingBack and q.Stable for an update step that reverts to an earlier state.
 func (t *task) addHistory(q *Request) {
 	if t.Step != stepUpdate {
 		return
@@ -205,6 +206,8 @@ func (r *run) planReplacement(ctx context.Context, t *task, spec *Spec) error {
 	return err
 }
 
+// planCreation runs Type.Prepare and plans the creation of a new physical resource. The current one, if any, becomes
+// obsolete.
 func (r *run) planCreation(ctx context.Context, t *task, spec *Spec) error {
 	p := &Physical{Token: rand.Text(), Spec: *spec}
 	q := newRequest(r.who, r.stack, t.Resource, p)
@@ -228,7 +231,7 @@ func (r *run) planCreation(ctx context.Context, t *task, spec *Spec) error {
 	return nil
 }
 
-// unwanted reports whether a phase that is removing takes the logical resource away.
+// unwanted reports whether the current cleanup, rollback or deletion removes t's logical resource from the stack.
 func (r *run) unwanted(t *task) bool {
 	if r.stack.Status == UpdateCleanup {
 		return r.graph.specs[t.LogicalID] == nil
@@ -264,7 +267,8 @@ func (r *run) planRemoval(t *task) {
 	t.Former, t.dirty = nil, t.dirty || t.dropped || t.Former != nil
 }
 
-// disposal returns the policy for the subject of a deletion: Delete, Retain or Snapshot.
+// disposal returns the effective deletion policy for the physical resource that t is deleting: Delete, Retain or
+// Snapshot.
 func (r *run) disposal(t *task) string {
 	st, p := r.stack, t.Subject()
 	if !r.removing() {
@@ -288,8 +292,8 @@ func (r *run) disposal(t *task) string {
 	return strings.TrimSuffix(cmp.Or(chosen, policyDelete), "ExceptOnCreate")
 }
 
-// stillUsed reports whether a resource that stays has the same physical resource, as after the logical id of a policy
-// has changed.
+// stillUsed reports whether p's physical ID is still in use by a current resource, for example after a policy's logical
+// ID is renamed.
 func (r *run) stillUsed(t *task, p *Physical) bool {
 	return p.ID != "" && slices.ContainsFunc(r.order, func(other *task) bool {
 		return other.Type == t.Type && other.Current != nil && other.Current != p && other.Current.ID == p.ID

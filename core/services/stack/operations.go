@@ -27,7 +27,8 @@ func (s *Service) NewStack(account, name string) *Stack {
 	}
 }
 
-// change calls apply on the stack's current record and commits the result. It stores a stack from [Service.NewStack].
+// change calls apply on the stack's current record and commits the result. If known comes from [Service.NewStack], it
+// creates the record.
 func (s *Service) change(ctx context.Context, known *Stack, apply func(table.Tx, *Stack) error) error {
 	return s.Tables.Update(ctx, known.Account, func(tx table.Tx) error {
 		st, err := stacks.Load(tx, known.ID)
@@ -70,7 +71,7 @@ func (st *Stack) begin(tx table.Tx, op Operation, status string) error {
 	return st.setStatus(tx, status, "User Initiated")
 }
 
-// deploy starts an operation that gives a stack a version.
+// deploy starts an operation that deploys version v to the stack.
 func (s *Service) deploy(tx table.Tx, st *Stack, v *Version, op Operation, status string) error {
 	if st.Status != "" {
 		st.Updated = time.Now().UTC()
@@ -108,7 +109,7 @@ func (st *Stack) CheckUpdatable() error {
 	return template.Invalid("Stack:%s is in %s state and can not be updated.", st.ARN, st.Status)
 }
 
-// checkUnchanged returns an error if the stack has had another operation since it was known.
+// checkUnchanged returns an error if the stack has changed status since known was read.
 func (st *Stack) checkUnchanged(known *Stack) error {
 	if st.Phase == known.Phase {
 		return nil
@@ -179,8 +180,8 @@ func (s *Service) Delete(ctx context.Context, known *Stack, op Operation) error 
 	})
 }
 
-// checkSkipped returns an error unless all resources exist, and have a status if that is not empty. A name with a dot
-// refers to a resource in a nested stack.
+// checkSkipped returns an error unless each skipped resource exists and, if status is not empty, is in that status. A
+// name with a dot refers to a resource in a nested stack.
 func (s *Service) checkSkipped(tx table.Tx, st *Stack, skipped []string, status string) error {
 	for _, name := range skipped {
 		r, err := resources.get(s, tx.View, st.Account, st.row(name))
@@ -210,7 +211,8 @@ func (s *Service) RollBack(ctx context.Context, known *Stack, op Operation, from
 		op := op
 		op.Held, op.ChangeSet = st.Operation.Held, st.Operation.ChangeSet
 		op.RetainExceptOnCreate = op.RetainExceptOnCreate || st.Operation.RetainExceptOnCreate
-		// Whoever may cancel need not have the permissions that the update needs, unless its author is suspect.
+		// The caller who cancels may lack the permissions that the update needs, so roll back as the update's
+		// initiator, unless compromise recovery has suspended the update.
 		if st.Status == UpdateInProgress && !s.Suspended(st) {
 			op.Author = st.Operation.Author
 		}
@@ -248,7 +250,8 @@ func (s *Service) SetPolicy(ctx context.Context, known *Stack, text string) erro
 	})
 }
 
-// retire frees the name of a stack whose resources are gone, and erases the account's oldest deleted stack.
+// retire frees the name of a stack whose resources are gone, and erases the account's oldest deleted stacks beyond
+// maxDeleted.
 func (st *Stack) retire(tx table.Tx) error {
 	if err := names.Delete(tx, st.Name); err != nil {
 		return err

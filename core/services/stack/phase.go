@@ -17,7 +17,7 @@ import (
 // maxPlanned limits the resources that are planned per round.
 const maxPlanned = 32
 
-// task is a resource in a run.
+// task is the controller's in-memory state for one resource during a phase (one stack status).
 type task struct {
 	*Resource
 	kind  *Type
@@ -96,6 +96,8 @@ func (r *run) loadGraph(all map[string]*Resource) error {
 	return nil
 }
 
+// dependencies returns the logical IDs that t depends on. When removing, it uses the declarations of the physical
+// resources that are to be deleted or cleaned up.
 func (r *run) dependencies(t *task) (list []string) {
 	switch {
 	case r.removing():
@@ -220,7 +222,8 @@ func (r *run) reason() string {
 	return cmp.Or(r.failure, text)
 }
 
-// endAdvance returns the end of a creation, an update or an import, or nil while its alarms are still watched.
+// endAdvance returns the transition that ends a create, update or import, or nil while the rollback triggers are still
+// being monitored.
 func (r *run) endAdvance() (_ transition, err error) {
 	if r.reason() == "" {
 		if r.completed = cmp.Or(r.completed, time.Now()); time.Since(r.completed) < r.stack.Monitoring {
@@ -252,6 +255,7 @@ func (r *run) endAdvance() (_ transition, err error) {
 	}, nil
 }
 
+// failAdvance moves a stack whose create, update or import has failed to its next status, according to OnFailure.
 func (st *Stack) failAdvance(tx table.Tx, reason string) error {
 	sentence := strings.TrimRight(reason, ". ") + ". "
 	switch on := st.Operation.OnFailure; {
@@ -294,8 +298,8 @@ func (r *run) endRetreat(tx table.Tx, st *Stack) error {
 	case st.Status == ImportRollbackInProgress:
 		return r.settle(tx, st, id, stable, ImportRollbackComplete, "")
 	}
-	// A nested stack has its new exports before its parent knows whether the update succeeds. An export that has
-	// found a user meanwhile stays.
+	// A nested stack has its new exports before its parent knows whether the update succeeds. An export that another
+	// stack has imported meanwhile stays.
 	refusal, err := st.setExports(tx, stable.Outputs)
 	if err != nil {
 		return err
@@ -315,7 +319,8 @@ func (st *Stack) endRemoval(tx table.Tx, reason string) error {
 	return st.setStatus(tx, ended(st.Status, "COMPLETE"), reason)
 }
 
-// settle makes a version the target of future rollbacks.
+// settle completes an operation: it makes v the stable version, to which future rollbacks return, and releases unused
+// imports.
 func (r *run) settle(tx table.Tx, st *Stack, id string, v *Version, status, reason string) error {
 	used := slices.Clone(v.Imports)
 	for _, t := range r.order {

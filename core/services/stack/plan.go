@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// maxShownValue is the length at which a change set or a drift cuts a value.
+// maxShownValue is the length above which change sets and drift results show a value as truncated.
 const maxShownValue = 16 << 10
 
 // Change describes what a version would do to a resource. Its fields and their values are those of AWS's
@@ -41,10 +41,10 @@ type planner struct {
 	graph     *graph
 	have      map[string]*Resource
 
-	// of the last plan
+	// State of the last call to plan.
 	eval    *evaluator
 	changes map[string]*Change
-	changed map[use]bool // properties
+	changed map[use]bool // properties that change
 }
 
 func (s *Service) newPlanner(ctx context.Context, who iam.Principal, st *Stack, v *Version) (p *planner, err error) {
@@ -73,7 +73,8 @@ func (s *Service) newPlanner(ctx context.Context, who iam.Principal, st *Stack, 
 func (p *planner) plan(ctx context.Context, precise bool) ([]*Change, error) {
 	p.eval, p.changes, p.changed = p.newEvaluator(p.stack, p.next), map[string]*Change{}, map[use]bool{}
 	p.eval.connect(ctx, p.who, func(u use) *Physical {
-		if p.mayChange(u, precise) || p.have[u.name] == nil { // the graph lacks names that are looked up
+		// The graph lacks dependencies whose names come from a lookup.
+		if p.mayChange(u, precise) || p.have[u.name] == nil {
 			return nil
 		}
 		return p.have[u.name].Current
@@ -101,7 +102,7 @@ func (p *planner) plan(ctx context.Context, precise bool) ([]*Change, error) {
 	return opt.Map(template.Names(p.changes), func(name string) *Change { return p.changes[name] }), nil
 }
 
-// mayChange reports whether the changes so far may give a reference to a resource another value.
+// mayChange reports whether the changes planned so far may alter the value of the Ref or Fn::GetAtt u.
 func (p *planner) mayChange(u use, precise bool) bool {
 	c := p.changes[u.name]
 	if c == nil {
@@ -112,7 +113,7 @@ func (p *planner) mayChange(u use, precise bool) bool {
 		u.attribute != "" && (!precise || p.changed[u] || slices.Contains(volatile, "*"))
 }
 
-// changeOf returns nil for a resource that is left unchanged.
+// changeOf returns the change that spec makes to the named resource, or nil if there is none.
 func (p *planner) changeOf(name string, spec *Spec, precise bool) *Change {
 	c := &Change{Action: "Add", LogicalID: name, Type: p.eval.TypeOf(name), After: contextOf(spec)}
 	if p.have[name] == nil || p.have[name].Current == nil {
@@ -163,7 +164,7 @@ func (p *planner) causes(name string, target Detail, spec *Spec, precise bool) (
 	}
 	written := template.Member(p.eval.Resource(name), "Properties", target.Name)
 	p.eval.reset()
-	_, _, _ = p.eval.evaluate("Resources", written) // only for its uses
+	_, _, _ = p.eval.evaluate("Resources", written) // evaluated only to collect its references
 	byParameter := false
 	for _, u := range p.eval.sortedUses() {
 		switch old, isParameter := p.old.Parameters[u.name]; {
@@ -186,7 +187,8 @@ func (p *planner) causes(name string, target Detail, spec *Spec, precise bool) (
 
 func (c *Change) mayKeepResource() bool { return c.Action == "Modify" && c.Replacement != "True" }
 
-// changesStack reports whether a version with a role changes more than resources. Call plan first.
+// changesStack reports whether the new version or role changes the stack itself, such as its outputs, parameters or
+// tags. Call plan first.
 func (p *planner) changesStack(role string) bool {
 	outputs, err := p.eval.outputs()
 	old, next := p.old, p.next

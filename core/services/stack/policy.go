@@ -77,7 +77,7 @@ func (s *statement) applies(action string, r *Resource) bool {
 		(matches(s.Resource, r.LogicalID) || s.NotResource != nil && !matches(s.NotResource, r.LogicalID))
 }
 
-// permit returns an error if the stack policy keeps the running update from an action such as "Update:Replace".
+// permit returns an error if the stack policy forbids the running update to perform an action such as "Update:Replace".
 func (st *Stack) permit(action string, r *Resource) error {
 	text := cmp.Or(st.Operation.Policy, st.Policy)
 	if text == "" || st.Status != UpdateInProgress {

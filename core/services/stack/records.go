@@ -37,10 +37,10 @@ const (
 	DeleteInProgress         = "DELETE_IN_PROGRESS"
 	DeleteComplete           = "DELETE_COMPLETE"
 	DeleteFailed             = "DELETE_FAILED"
-	DeleteSkipped            = "DELETE_SKIPPED" // only of resources
+	DeleteSkipped            = "DELETE_SKIPPED" // used only for resources
 )
 
-// ended returns a status that is in progress with another ending, "COMPLETE" or "FAILED".
+// ended replaces the IN_PROGRESS suffix of status with ending, which is "COMPLETE" or "FAILED".
 func ended(status, ending string) string { return strings.TrimSuffix(status, "IN_PROGRESS") + ending }
 
 // Stack is the record of a stack.
@@ -49,22 +49,23 @@ type Stack struct {
 	Status, Reason         string
 	Phase                  int // counts the changes of Status
 	Abandoned              int `json:",omitempty"` // resources that this phase could not delete
-	Epoch                  int // 1, plus the operations that can no longer be rolled back
+	Epoch                  int // starts at 1; incremented whenever the stack reaches a stable state
 
 	Created, Updated, Deleted, LastEvent time.Time `json:",omitzero"`
 
 	Role         string `json:",omitempty"`
-	Protected    bool   `json:",omitempty"` // from termination
+	Protected    bool   `json:",omitempty"` // termination protection
 	Policy       string `json:",omitempty"`
-	Parent, Root string `json:",omitempty"` // ARNs, of a nested stack
+	Parent, Root string `json:",omitempty"` // ARNs; set only for a nested stack
 	Depth        int    `json:",omitempty"` // how many ancestors the stack has
 
-	// Version is the id of the version that the stack has or is getting. Stable is that to which a rollback returns.
+	// Version is the ID of the version that is deployed or being deployed. Stable is the ID of the version that a
+	// rollback restores.
 	Version, Stable string
 	Settings        // the settings that belong to Version
 	Operation       Operation
 
-	Events, Notified int               // how many events there have been, and how many the topics have got
+	Events, Notified int               // events recorded, and events published to the SNS topics
 	Exports, Imports []string          `json:",omitempty"`
 	ChangeSets       map[string]string `json:",omitempty"` // ids by name
 	Drift            Detection         `json:",omitzero"`
@@ -76,8 +77,8 @@ type Settings struct {
 	Tags         map[string]string `json:",omitempty"`
 	Topics       []string          `json:",omitempty"`
 	Capabilities []string          `json:",omitempty"`
-	// Triggers holds the types of the alarms that roll an operation back, by ARN. They are watched until Monitoring
-	// after the last resource.
+	// Triggers maps the ARNs of rollback trigger alarms to their types. They are watched until Monitoring has elapsed
+	// after the last resource completes.
 	Triggers   map[string]string `json:",omitempty"`
 	Monitoring time.Duration     `json:",omitempty"`
 }
@@ -88,15 +89,15 @@ const (
 	OnFailureDelete    = "DELETE"
 )
 
-// Operation holds the options of the last request that has set the controller to work.
+// Operation holds the options of the request that started the stack's latest operation.
 type Operation struct {
 	ID        string // a UUID
 	Action    string // "CreateStack"
-	Token     string `json:",omitempty"` // token of the client
+	Token     string `json:",omitempty"` // client request token
 	Author    iam.Author
 	Role      string        `json:",omitempty"` // becomes the stack's role
 	ChangeSet string        `json:",omitempty"` // ARN
-	OnFailure string        `json:",omitempty"` // other values than the constants roll back
+	OnFailure string        `json:",omitempty"` // any value other than the OnFailure constants means roll back
 	Timeout   time.Duration `json:",omitempty"`
 	Policy    string        `json:",omitempty"` // overrides the stack's policy
 	Skip      []string      `json:",omitempty"` // resources that a deletion retains, or a rollback leaves as they are
@@ -143,7 +144,7 @@ type Resource struct {
 // Progress describes how far a resource has come in one phase of its stack.
 type Progress struct {
 	Phase        int
-	Step         stepKind `json:",omitempty"` // the committed intent
+	Step         stepKind `json:",omitempty"` // the step in progress, committed before it is executed
 	StepID       string   `json:",omitempty"`
 	Last         bool     `json:",omitempty"` // the resource is done when the step has succeeded
 	Cleaned      bool     `json:",omitempty"` // Type.Cleanup has run
@@ -155,13 +156,13 @@ type Physical struct {
 	State
 	Token    string
 	Spec     Spec
-	Previous *Spec  `json:",omitempty"` // until an update to Spec has succeeded
+	Previous *Spec  `json:",omitempty"` // the earlier spec, kept until the update to Spec succeeds
 	Ready    bool   `json:",omitempty"` // its creation has succeeded, and its deletion has not begun
 	Imported bool   `json:",omitempty"`
 	Disposal string `json:",omitempty"` // the UpdateReplacePolicy of an obsolete resource
 }
 
-// work describes who works on a stack.
+// work is the fencing record that names the controller run which owns a stack.
 type work struct {
 	Owner string // random; names the [run] that may make calls and commits
 }
@@ -182,18 +183,20 @@ var (
 	names = table.Table[string]{ // name of a stack that is not deleted
 		Prefix: "stack.n", Quota: MaxStacks, NoAuthority: true,
 	}
-	deleted    = table.Table[[]string]{Prefix: "stack.d", NoAuthority: true}  // "": ids, the oldest first
+	// A single row "", with the IDs of deleted stacks, oldest first.
+	deleted    = table.Table[[]string]{Prefix: "stack.d", NoAuthority: true}
 	working    = table.Table[work]{Prefix: "stack.w", NoAuthority: true}      // STACK
 	wakeups    = table.Table[int]{Prefix: "stack.u", NoAuthority: true}       // STACK, while the stack has work
 	exports    = table.Table[Export]{Prefix: "stack.x", NoAuthority: true}    // name of the export
 	changeSets = table.Table[ChangeSet]{Prefix: "stack.c", NoAuthority: true} // id of the change set
 	events     = table.Table[Event]{Prefix: "stack.e", NoAuthority: true}     // STACK/position
 	drifts     = table.Table[Drift]{Prefix: "stack.f", NoAuthority: true}     // STACK/logical id
-	owners     = table.Table[string]{Prefix: "stack.o", NoAuthority: true}    // a [Claim]: the ARN of its stack
-	versions   = newSealed[Version]("stack.v")                                // STACK/id of the version
-	bodies     = newSealed[Body]("stack.t")                                   // the same
-	resources  = newSealed[Resource]("stack.r")                               // STACK/logical id
-	signals    = newSealed[[]Signal]("stack.g")                               // STACK/token of a physical resource
+	// A [Claim]; the value is the owning stack's ARN.
+	owners    = table.Table[string]{Prefix: "stack.o", NoAuthority: true}
+	versions  = newSealed[Version]("stack.v")  // STACK/id of the version
+	bodies    = newSealed[Body]("stack.t")     // the same
+	resources = newSealed[Resource]("stack.r") // STACK/logical id
+	signals   = newSealed[[]Signal]("stack.g") // STACK/token of a physical resource
 )
 
 // Declaration declares the rows of the package.
@@ -204,7 +207,7 @@ func Declaration() table.Declaration {
 		signals.Declaration(), owners.Declaration())
 }
 
-// sealed is a table whose records belong to stacks, and are sealed as a whole.
+// sealed is a table whose records belong to stacks, and are encrypted as a whole with the master key.
 type sealed[T any] struct{ table.Table[[]byte] }
 
 func newSealed[T any](prefix string) sealed[T] {

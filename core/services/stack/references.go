@@ -10,8 +10,8 @@ import (
 // maxSecretReferences is how many dynamic references to secrets a resource may have.
 const maxSecretReferences = 60
 
-// resolveSecrets replaces the dynamic references in the properties of a request. Previous gets the same values for the
-// same references, and keeps the others: their secrets may be gone.
+// resolveSecrets replaces the dynamic references in the properties of a request. In q.Previous it resolves only the
+// references that the new properties also use, because the other secrets may no longer exist.
 //
 // This is the last expansion of a template, so each value is counted, in its escaped size, before it is inserted. A
 // step reads each secret once, however often it polls.
@@ -47,7 +47,7 @@ func (r *run) resolveSecrets(ctx context.Context, t *task, q *Request) error {
 	if q.Previous == nil {
 		return nil
 	}
-	// The update that is being undone may have failed for its size.
+	// Bound this expansion too: the update being rolled back may have failed because it was too large.
 	left := 2*size + 64<<10
 	resolved, err = template.Resolve(q.Previous.Properties, func(service, key string) (any, error) {
 		v := t.secrets[service+":"+key]

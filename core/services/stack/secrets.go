@@ -66,7 +66,7 @@ func (r *Request) AddSecret(text string) {
 const (
 	// maxSecrets is how many secrets Redact looks for. With more, it hides the whole text.
 	maxSecrets = 500
-	// recognizable is the length from which the beginning of a secret is hidden too, because messages clip values.
+	// recognizable is the shortest prefix of a secret that is also redacted, because messages may truncate values.
 	recognizable = 16
 )
 

@@ -36,7 +36,8 @@ func read[T any](ctx context.Context, s *Service, get func(kv.View) (T, error)) 
 	return result, err
 }
 
-// each calls yield with the records in a range and the rest of their names, until yield returns false.
+// each calls yield with each record under prefix and its row name without the prefix, starting after the name after,
+// until yield returns false.
 func each[T any](
 	ctx context.Context, s *Service, t *table.Table[T], account, prefix, after string, yield func(*T, string) bool,
 ) error {
@@ -74,12 +75,13 @@ func (s *Service) Get(ctx context.Context, account, id string) (*Stack, error) {
 	return read(ctx, s, func(v kv.View) (*Stack, error) { return stacks.Get(v, account, id) })
 }
 
-// Stacks calls yield with the stacks of an account after a position, the newest first, and with their positions.
+// Stacks calls yield with each of an account's stacks and its pagination cursor, newest first, starting after the
+// cursor after.
 func (s *Service) Stacks(ctx context.Context, account, after string, yield func(*Stack, string) bool) error {
 	return each(ctx, s, &stacks, account, "", after, yield)
 }
 
-// newStackID returns a UUID that sorts before those of earlier times.
+// newStackID returns a UUID with an inverted timestamp, so that newer stacks sort first.
 func newStackID() string {
 	id := uuid.Must(uuid.NewV7())
 	for i := range 6 {
@@ -130,7 +132,8 @@ func (s *Service) FindByResource(ctx context.Context, account, physicalID string
 	return s.Get(ctx, account, owner)
 }
 
-// Actor returns the principal as which a stack makes its calls: a session of the role, or else the author.
+// Actor returns the principal as which a stack makes its calls: a session of the role, or else the caller who started
+// the operation.
 func (s *Service) Actor(ctx context.Context, st *Stack, role string, author iam.Author) (iam.Principal, error) {
 	if role == "" {
 		via := []string{Principal}

@@ -20,7 +20,7 @@ const (
 	maxFaults = 28
 )
 
-// Subject returns the physical resource that the step is about, or nil.
+// Subject returns the physical resource that the current step acts on, or nil.
 func (r *Resource) Subject() *Physical {
 	if r.Step == stepDiscard {
 		return r.Obsolete[0]
@@ -43,7 +43,7 @@ func (r *run) progress(t *task) string {
 	return UpdateInProgress
 }
 
-// report adds an event about the subject of a task.
+// report queues a stack event for the physical resource that t acts on, and updates t's status.
 func (r *run) report(t *task, status, reason string) {
 	e := Event{LogicalID: t.LogicalID, Type: t.Type, Status: status, Reason: clipReason(reason)}
 	t.Updated = time.Now().UTC()
@@ -79,7 +79,7 @@ func (r *run) endStep(t *task) {
 	t.Step, t.StepID, t.due, t.faults, t.dirty = "", "", time.Time{}, 0, true
 }
 
-// forget ends a step, and removes its subject from the stack.
+// forget ends a step, and removes the physical resource that it acted on from the stack.
 func (r *run) forget(t *task) {
 	obsolete := t.Step == stepDiscard
 	r.endStep(t)
@@ -122,7 +122,8 @@ func (r *run) cancel(t *task) {
 	}
 }
 
-// retry reports whether an error may pass, and then sets the time of the next attempt.
+// retry reports whether err is transient and t has attempts left. It schedules the next attempt with exponential
+// backoff.
 func (r *run) retry(t *task, err error) bool {
 	if !transient(err) {
 		return false
@@ -134,10 +135,12 @@ func (r *run) retry(t *task, err error) bool {
 	return t.faults < maxFaults
 }
 
-// performSteps calls the steps that are due. Their intents have been committed.
+// performSteps runs the due steps in parallel and records their results. Each step was committed as planned in an
+// earlier round.
 func (r *run) performSteps(ctx context.Context) {
 	due := slices.DeleteFunc(slices.Clone(r.order), func(t *task) bool { return t.Step == "" || time.Until(t.due) > 0 })
-	slices.SortStableFunc(due, func(a, b *task) int { return a.due.Compare(b.due) }) // a throttled round ends early
+	// Oldest first, because a throttled round ends early.
+	slices.SortStableFunc(due, func(a, b *task) int { return a.due.Compare(b.due) })
 	requests, results := make([]*Request, len(due)), make([]error, len(due))
 	var calls sync.WaitGroup
 	slots := make(chan struct{}, parallelSteps)
@@ -162,7 +165,8 @@ func (r *run) performSteps(ctx context.Context) {
 	}
 }
 
-// perform calls the functions of a type. Several calls run at a time, so it changes only q and t.
+// perform executes t's step by calling the resource type's handlers. Several calls run at a time, so it changes only q
+// and t.
 func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 	if r.noActor != nil {
 		return r.noActor
@@ -176,7 +180,7 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 	case owner != "" && t.deleting():
 		q.Remark = "The resource with this name now belongs to stack " + owner + ", and was not deleted."
 		return nil
-	case owner != "" && q.RollingBack: // the update has failed below, and has changed nothing
+	case owner != "" && q.RollingBack: // the update was rejected by the next case, so there is nothing to undo
 		return nil
 	case owner != "":
 		return template.Invalid("The resource with this name now belongs to stack %s. Rename or remove it.", owner)

@@ -33,18 +33,18 @@ type Cloud interface {
 	Publish(ctx context.Context, who iam.Principal, topic, subject, message string) error
 }
 
-// A Step works on a resource. It may be repeated from its start at any time, and then has only the changes to the
-// request that an earlier, finished call has made. It returns [ErrPending] to be called again later. Its other errors
-// are those of a [Cloud].
+// A Step is a handler that acts on a resource. It may be rerun from the start at any time, and then sees only the
+// changes to the request that earlier completed calls made. It returns [ErrPending] to be polled again. Other errors
+// are treated as described for [Cloud].
 type Step func(context.Context, *Request) error
 
 // ErrPending means that a [Step] is still in progress. The step must fail by itself when Request.Elapsed gets too long.
 var ErrPending = errors.New("the resource is not ready")
 
-// Type is a resource type. A function that is nil does nothing.
+// Type implements a CloudFormation resource type. Nil functions are skipped.
 type Type struct {
-	// Check returns the unsupported parts of a resource declaration. Values may be opaque. The paths are relative to
-	// the declaration.
+	// Check returns the unsupported parts of a resource declaration. Values may be template.Opaque (unknown or masked).
+	// The paths are relative to the declaration.
 	Check func(t *template.Template, logicalID string, spec *Spec) []template.Problem
 	// HasAttribute reports whether Fn::GetAtt can ask for an attribute.
 	HasAttribute func(name string) bool
@@ -52,12 +52,12 @@ type Type struct {
 	Replaces func(property string, before, after *Spec) bool
 
 	// Prepare runs before the intent to create is committed, and changes nothing but the request. It fails with the
-	// kind errs.Exists if Find could later take an existing resource for the new one.
+	// kind errs.Exists if Find could later mistake an existing resource for the new one.
 	Prepare Step
 	// Create makes the resource by one call, and sets the ID. If it fails without an ID, and not with an internal
 	// error, it has made nothing.
 	Create Step
-	// Find sets the ID if Create has made the resource.
+	// Find sets the ID if an earlier Create, whose result was lost, has created the resource.
 	Find Step
 	// Apply completes a new resource, or changes a resource from Previous to Spec. It waits until the resource works,
 	// and sets the attributes. In a rollback, Previous may have been applied only in part.
@@ -76,7 +76,7 @@ type Type struct {
 	Delete Step
 	// Read sets the attributes, and returns the properties that it can observe, in the form of Spec.Properties. A
 	// property without a value is nil. The error has the kind errs.NotFound if the resource is gone. A type without
-	// Read has neither drift nor import.
+	// Read supports neither drift detection nor import.
 	Read func(context.Context, *Request) (template.Object, error)
 
 	// Identifier lists the properties that identify a resource to import. Identify sets the ID from their values.
@@ -94,7 +94,8 @@ type Type struct {
 	NoSecrets bool
 	// SecureStringProperty is the only property that may refer to ssm-secure.
 	SecureStringProperty string
-	// Capability returns the capability that a declaration needs, or "". Its functions have not been evaluated.
+	// Capability returns the capability that a declaration needs, or "". The intrinsic functions in properties have not
+	// been evaluated.
 	Capability func(properties any) string
 }
 
@@ -106,8 +107,9 @@ type Spec struct {
 	Metadata, CreationPolicy, UpdatePolicy any               `json:",omitempty"`
 	DeletionPolicy, UpdateReplacePolicy    string            `json:",omitempty"`
 	Tags                                   map[string]string `json:",omitempty"` // tags of the stack
-	DependsOn                              []string          `json:",omitempty"` // also by functions
-	Imports                                []string          `json:",omitempty"` // names of exports
+	// Includes implicit dependencies from intrinsic functions.
+	DependsOn []string `json:",omitempty"`
+	Imports   []string `json:",omitempty"` // names of exports
 }
 
 // Shown returns the properties without secrets.
@@ -125,8 +127,8 @@ type State struct {
 	// Confidential names the attributes that are secrets.
 	Confidential []string          `json:",omitempty"`
 	Memo         map[string]string `json:",omitempty"` // for the type's own use
-	// Claims are the names that no other stack may use; see [Claim]. A claim that a step adds is held from the next
-	// call on, unless that call finds the claim removed.
+	// Claims are the names that no other stack may use; see [Claim]. A claim that a step adds is either acquired before
+	// the next call or removed from this list.
 	Claims []string `json:",omitempty"`
 }
 
@@ -174,7 +176,7 @@ func (step Step) call(ctx context.Context, r *Request) (err error) {
 	return step(ctx, r)
 }
 
-// transient reports whether an error may pass. The call that has failed may have had its effect.
+// transient reports whether err may go away on a retry. The failed call may still have taken effect.
 func transient(err error) bool {
 	return errs.OfServer(err) || errs.KindOf(err) == errs.Unavailable || errs.KindOf(err) == errs.Canceled
 }

@@ -62,7 +62,7 @@ type Output struct {
 }
 
 // Version returns a version of a stack or a change set, without its Body. The id "" names the current version, and then
-// st is read again, so that both agree. A stack under review has an empty version.
+// st is read again, so that st and the version are consistent. A stack under review has an empty version.
 func (s *Service) Version(ctx context.Context, st *Stack, id string) (*Version, error) {
 	return read(ctx, s, func(v kv.View) (*Version, error) { return s.version(v, st, id, false) })
 }
@@ -165,7 +165,8 @@ type Input struct {
 	Reviewed bool
 }
 
-// Compile checks all that can be checked before anything is made, and returns the version. who is the [Service.Actor].
+// Compile validates a template and its parameters as far as possible without creating anything, and returns the new
+// version. who is the [Service.Actor].
 func (s *Service) Compile(ctx context.Context, who iam.Principal, st *Stack, in Input) (*Version, error) {
 	dialect, err := s.nextDialect(ctx, st)
 	if err != nil {
@@ -213,6 +214,7 @@ func (s *Service) Compile(ctx context.Context, who iam.Principal, st *Stack, in 
 	return v, requireCapability(in.Capabilities, needed)
 }
 
+// expand applies the template's transforms, stores the result in v.Body.Processed, and validates it.
 func (s *Service) expand(ctx context.Context, who iam.Principal, e *evaluator, v *Version) (err error) {
 	v.parsed, err = e.Expand(func(location string) (string, error) {
 		text, err := s.Cloud.Lookup(ctx, who, "object", location)
@@ -225,7 +227,8 @@ func (s *Service) expand(ctx context.Context, who iam.Principal, e *evaluator, v
 		return err
 	}
 	v.Body.Processed = template.Text(v.parsed.Root)
-	if _, err := template.Parse(v.Body.Processed, v.Dialect); err != nil { // as the controller will
+	// The controller will have to parse the stored text.
+	if _, err := template.Parse(v.Body.Processed, v.Dialect); err != nil {
 		return err
 	}
 	return v.parsed.Check()
@@ -334,8 +337,8 @@ func requireCapability(given []string, needed string) error {
 	return errs.New(errs.Invalid, "InsufficientCapabilitiesException", "Requires capabilities : [%s]", needed)
 }
 
-// checkTypes rejects the types that no pattern allows. Policies can demand the patterns, so a nested stack, whose
-// template could have any type, must be allowed like every other type.
+// checkTypes rejects the types that no pattern allows. IAM policies can require these patterns (the ResourceTypes
+// parameter), so a nested stack, whose template could have any type, must be allowed like every other type.
 func checkTypes(t *template.Template, patterns []string) error {
 	for _, name := range template.Names(t.Section("Resources")) {
 		if !slices.ContainsFunc(patterns, func(p string) bool {

@@ -22,7 +22,7 @@ const (
 	attemptTimeout = 15 * time.Second
 	// lease is how long a message is hidden during its delivery. If the node dies, another one takes over after that.
 	lease = 40 * time.Second
-	// searchInterval is how often a node looks for messages that it has not committed itself.
+	// searchInterval is how often a node scans for pending messages, to find those that other nodes have written.
 	searchInterval = 15 * time.Second
 )
 
@@ -90,7 +90,7 @@ func (s *Service) reconcile(ctx context.Context, name string) (result controller
 	return result, err
 }
 
-// delivery is one round for a subscription.
+// delivery holds the state for delivering one batch of messages to a subscription.
 type delivery struct {
 	*Service
 	topic  *Topic
@@ -98,7 +98,8 @@ type delivery struct {
 	policy subscriptionPolicy
 }
 
-// run receives some messages, attempts them, and deletes or postpones each.
+// run takes a batch of messages from the subscription's spool (its internal queue) and tries to deliver them. It
+// deletes each one or schedules a retry.
 func (d *delivery) run(ctx context.Context) (*spool.Response, error) {
 	most, perSecond := 10, opt.Or(d.policy.Throttle, throttlePolicy{math.MaxInt}).Rate
 	if d.to.isMail() {
@@ -137,7 +138,8 @@ func (d *delivery) run(ctx context.Context) (*spool.Response, error) {
 	})
 }
 
-// settleAll attempts messages at once, except that those of a FIFO group go in order, up to the first that must wait.
+// settleAll delivers messages concurrently and returns the spool change for each. Messages of one FIFO group go in
+// order, stopping at the first that needs a retry.
 func (d *delivery) settleAll(ctx context.Context, messages []spool.Message) []spool.Change {
 	ctx, cancel := context.WithTimeout(ctx, lease-10*time.Second)
 	defer cancel()
@@ -163,7 +165,8 @@ func (d *delivery) settleAll(ctx context.Context, messages []spool.Message) []sp
 	return changes
 }
 
-// settle attempts a message, and says whether it is done or when it is due again.
+// settle makes one delivery attempt. It reports whether the message is done (delivered, dead-lettered or dropped), or
+// else how long to wait before a retry.
 func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Duration, done bool) {
 	n, err := d.render(ctx, m)
 	d.Metrics.NoteRound("topic-messages", err)

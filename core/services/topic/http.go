@@ -17,14 +17,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// maxResponse limits the headers of a subscriber's response, and again what is read of its body.
+// maxResponse limits the headers of a subscriber's response, and separately the bytes read from its body.
 const maxResponse = 64 << 10
 
 // badStatus is the error reason for a response whose status is not 2xx.
 const badStatus errs.Reason = "BadStatus"
 
 // newClients returns a client for each account with egress rules of its own, and one under "" for all other accounts.
-// The guard does not see a connection that is reused.
+// They cannot share a client, because the guard checks only new connections.
 func newClients(guard egress.Guard) map[string]*http.Client {
 	all := map[string]*http.Client{}
 	for _, account := range append(guard.Accounts(), "") {

@@ -52,7 +52,7 @@ func (m Mail) Validate() error {
 	return nil
 }
 
-// The mails of an account on one node are limited, because the operator's server pays for abuse with its reputation.
+// Email is rate-limited per account and node, because abuse would harm the reputation of the operator's mail server.
 const mailInterval, mailBurst = 10 * time.Second, 100
 
 func (d *delivery) mailRate() *rate.Limiter {
@@ -89,7 +89,8 @@ func (d *delivery) sendMail(ctx context.Context, n *notification) error {
 	return err
 }
 
-// send sends one mail. Only a refusal of the recipient or the text is not the operator's concern.
+// send sends one mail. Every failure is reported as a server error, except an SMTP rejection of the recipient or the
+// content.
 func (m Mail) send(ctx context.Context, to string, text []byte) error {
 	u, _ := url.Parse(m.URL) // already validated by Validate
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", u.Host)

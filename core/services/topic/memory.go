@@ -10,22 +10,24 @@ import (
 )
 
 const (
-	// maxReceived is the size of a round's messages: a receive ends with the message that brings it to 1 MiB.
+	// maxReceived bounds the size of one delivery batch: a receive stops after the message that brings it to 1 MiB.
 	maxReceived = 2 * queue.MaxMessage
-	// expansion is the memory for each byte of a message. JSON escapes a byte in up to six, and is copied a few times.
+	// expansion is the memory needed per message byte. JSON escaping can turn one byte into six, and the result is
+	// copied a few times.
 	expansion = 24
 	// externalMemory is the part of an account's budget that HTTP and mail deliveries may hold. Their endpoints can
 	// hang, and the rest keeps the account's alarms and queue deliveries running meanwhile.
 	externalMemory = controller.AccountMemory / 2
 )
 
-// reservation is the memory that one round holds.
+// reservation is the memory that one delivery batch holds.
 type reservation struct {
 	external *semaphore.Weighted // nil for a delivery to a queue
 	bytes    int
 }
 
-// reserve waits for the memory of the largest possible round. The caller must finally shrink it to zero.
+// reserve blocks until it has reserved memory for the largest possible batch. The caller must release it by shrinking
+// it to zero.
 func (d *delivery) reserve(ctx context.Context) (*reservation, error) {
 	r := &reservation{bytes: expansion * maxReceived}
 	if d.to.Protocol != toQueue {

@@ -22,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/queue/spool"
 )
 
-// CertificatePath is where the endpoint has the certificate for signatures. No bucket can have that name.
+// CertificatePath is the URL path of the message signing certificate. No bucket can have that name.
 const CertificatePath = "/SimpleNotificationService-signing.pem"
 
 // notification is a message as its subscriber gets it (SNS Developer Guide, "Parsing message formats").
@@ -106,7 +106,7 @@ func (s *Service) sign(ctx context.Context, n *notification) error {
 	return err
 }
 
-// signers has one row, without an account and a name.
+// signers holds the region's signing key in a single row, whose account and name are empty.
 var signers = table.Table[signer]{
 	Prefix: "topic.k", Secrets: func(s *signer) []*[]byte { return []*[]byte{&s.Sealed} },
 	NoAuthority: true,
@@ -126,7 +126,7 @@ func (s *Service) Certificate(ctx context.Context) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: by.Certificate}), nil
 }
 
-// loadSigner returns the key of the region, which its first use creates.
+// loadSigner returns the region's signing key, creating it on first use.
 func (s *Service) loadSigner(ctx context.Context) (by *signer, err error) {
 	s.signing.Lock()
 	defer s.signing.Unlock()

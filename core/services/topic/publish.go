@@ -98,7 +98,7 @@ func (t *Topic) audience(tx table.Tx) (*audience, error) {
 	return a, err
 }
 
-// choose returns the indexes of the subscriptions that want a message.
+// choose returns the indexes of the subscriptions whose filter policies accept a message.
 func (a *audience) choose(c *queue.Content) (chosen []int, _ error) {
 	textFor, err := texts(c)
 	if err != nil {
@@ -181,6 +181,8 @@ func (s *Service) count(t *Topic, name string, n int) {
 	s.tally.Add(t.Account, t.Name, name, "Count", n)
 }
 
+// fanOut copies messages to the subscriptions' delivery queues (spools) in one commit, subject to the account's byte
+// quota.
 func (s *Service) fanOut(
 	ctx context.Context, t *Topic, to []*Subscription, messages []spool.Outgoing,
 ) ([]spool.Message, error) {

@@ -29,7 +29,7 @@ func (p *retryPolicy) complete() *retryPolicy {
 		new(opt.Value(r.AtMax)), new(opt.Value(r.Immediate)), new(opt.Value(r.AtMin)), cmp.Or(r.Backoff, "linear")}
 }
 
-// delay returns the wait after a number of failed attempts, or false if no attempt is left. p must be complete.
+// delay returns the wait after a number of failed attempts, or false if no attempt is left. p must come from complete.
 func (p *retryPolicy) delay(failures int) (time.Duration, bool) {
 	if failures <= *p.Immediate || failures > *p.Retries {
 		return 0, failures <= *p.Retries
@@ -66,7 +66,8 @@ type topicPolicy struct {
 	} `json:"http"`
 }
 
-// subscriptionPolicy is the same for a subscription. AWS shows Sickly and Guaranteed, and ignores them.
+// subscriptionPolicy is the DeliveryPolicy attribute of a subscription. AWS shows Sickly and Guaranteed, and ignores
+// them.
 type subscriptionPolicy struct {
 	Retry      *retryPolicy    `json:"healthyRetryPolicy"`
 	Sickly     *retryPolicy    `json:"sicklyRetryPolicy"`

@@ -14,7 +14,8 @@ import (
 )
 
 // Sources routes notifications from buckets, alarms and Auto Scaling groups to the topic or the queue with an ARN. It
-// implements notify.Publisher, and passes an ARN that names neither to the operator's targets.
+// implements notify.Publisher, and passes an ARN that names neither to the notification targets that the operator has
+// configured.
 type Sources struct {
 	Topics   *Service
 	Operator notify.Publisher
@@ -41,7 +42,7 @@ func (d Sources) Publish(ctx context.Context, from notify.Source, to string, mes
 	return err
 }
 
-// Notify sends a message to the topic or the queue with an ARN, if the policies allow that to a principal.
+// Notify sends a message to the topic or queue whose ARN is to, if who is authorized.
 func (s *Service) Notify(ctx context.Context, who iam.Principal, to, subject, body string) error {
 	m := &queue.Outgoing{Content: queue.Content{Body: body}}
 	if _, ok := s.queues.ParseARN(to); ok {

@@ -25,7 +25,7 @@ import (
 )
 
 var (
-	subscriptions = table.Table[Subscription]{ // in the topic's account, by topic, colon and ID
+	subscriptions = table.Table[Subscription]{ // stored in the topic's account, keyed by "topic:ID"
 		Prefix: "topic.s", Authority: subscriptionAuthority,
 		Quota:   quota.Define(quota.Spec{Name: "subscriptions", Default: 10_000, Reason: tooManySubscriptions}),
 		Secrets: func(s *Subscription) []*[]byte { return []*[]byte{&s.Sealed} },
@@ -36,7 +36,7 @@ var (
 
 const (
 	tooManySubscriptions errs.Reason = "SubscriptionLimitExceeded"
-	// maxSubscriptions is the limit of a topic. One commit has a copy of a message for each.
+	// maxSubscriptions is the per-topic limit. A publish writes a copy for every subscription in one commit.
 	maxSubscriptions = 200
 	// tokenLife is how long a subscription can be confirmed.
 	tokenLife = 48 * time.Hour
@@ -57,7 +57,7 @@ type Subscription struct {
 	Owner, Principal string // the subscriber's account and ARN
 	Protocol         string
 	Endpoint         string // without a password
-	Sealed           []byte // the token that confirms the subscription, followed by the whole endpoint
+	Sealed           []byte // the confirmation token followed by the unredacted endpoint, encrypted
 	Settings         map[string]string
 
 	Pending       bool
@@ -81,7 +81,7 @@ func (sub *Subscription) onBody() bool { return sub.Settings[filterScope] == "Me
 func (s *Service) SubscriptionARN(sub *Subscription) string { return s.ARN(sub.Topic) + ":" + sub.ID }
 
 func (s *Service) specOf(sub *Subscription) spool.Spec {
-	const retention = 23 * 24 * time.Hour // retention of AWS's longest delivery policy
+	const retention = 23 * 24 * time.Hour // the duration of AWS's longest retry policy
 	return spool.Spec{ID: sub.Spool, ARN: s.SubscriptionARN(sub), FIFO: sub.Topic.FIFO(), Retention: retention}
 }
 
@@ -133,8 +133,8 @@ func (sub *Subscription) Save(tx table.Tx, t *Topic) error {
 	return errors.Join(subscriptions.Put(tx, sub.name(), sub), t.Save(tx))
 }
 
-// setEndpoint checks an endpoint and gives it to a new subscription. Only a queue of the subscriber's own account
-// need not confirm.
+// setEndpoint validates and sets a new subscription's endpoint. Every endpoint needs confirmation, except a queue in
+// the subscriber's own account.
 func (s *Service) setEndpoint(sub *Subscription, endpoint string) error {
 	sub.Endpoint, sub.Pending = endpoint, true
 	switch {
@@ -205,8 +205,8 @@ func (s *Service) Subscribe(
 	return sub, err
 }
 
-// makeWay deletes the subscriptions that were not confirmed in time. It returns the subscription that a new one would
-// repeat, or an error if the topic is full.
+// makeWay deletes the subscriptions that were not confirmed in time. It returns the existing subscription that sub
+// would duplicate, if any, or an error if the topic is full.
 func (s *Service) makeWay(tx table.Tx, t *Topic, sub *Subscription, endpoint string) (*Subscription, error) {
 	all, err := t.Subscriptions(tx)
 	count := len(all)
@@ -255,7 +255,7 @@ func (s *Service) Unsubscribe(tx table.Tx, t *Topic, sub *Subscription) error {
 	return err
 }
 
-// SetSubscription checks attributes and gives them to sub.
+// SetSubscription validates attributes and sets them on sub.
 func (s *Service) SetSubscription(sub *Subscription, attributes map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(attributes)) {
 		value, err := s.normalize(sub, name, attributes[name])

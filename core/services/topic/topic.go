@@ -1,10 +1,10 @@
-// Package topic keeps the topics and subscriptions of SNS, and delivers their messages to queues, to HTTP endpoints
-// and by mail. It also takes the messages of other services to topics and queues; see [Sources].
+// Package topic keeps the topics and subscriptions of SNS, and delivers their messages to queues, to HTTP endpoints and
+// by mail. It also routes notifications from other services to topics and queues; see [Sources].
 //
 // # Guarantees
 //
-//   - One commit copies a published message to the spools of all subscriptions that want it. From there it is
-//     delivered at least once, or given up as the delivery policy says. A slow subscriber delays no other.
+//   - One commit copies a published message to the delivery queues (spools) of all matching subscriptions. From there
+//     it is delivered at least once, or given up as the delivery policy says. A slow subscriber delays no other.
 //   - A FIFO topic keeps the order of each group.
 //   - An endpoint gets no notification before it has confirmed, and is dialed only where the operator allows.
 //
@@ -158,7 +158,8 @@ func (s *Service) spec(t *Topic) spool.Spec { return spool.Spec{ID: t.Spool, ARN
 
 var validName = regexp.MustCompile(`^[\w-]+(\.fifo)?$`)
 
-// Create creates a topic. If old is the topic with that name, Create only checks that it has the attributes and tags.
+// Create creates a topic. If one with that name exists (old is not nil), Create only checks that its attributes and
+// tags match.
 func (s *Service) Create(
 	ctx context.Context, tx table.Tx, old *Topic, name string, attributes map[string]string, set tags.Set,
 ) error {
@@ -241,7 +242,7 @@ func (t *Topic) setting(name string) string {
 var feedback = regexp.MustCompile(
 	`^(HTTP|SQS|Application|Lambda|Firehose)(SuccessFeedbackSampleRate|(Success|Failure)FeedbackRoleArn)$`)
 
-// Set checks an attribute and gives it to t. An empty value restores the default.
+// Set validates an attribute and sets it on t. An empty value restores the default.
 func (s *Service) Set(ctx context.Context, t *Topic, name, value string) (err error) {
 	valid := true
 	n, notNumber := strconv.Atoi(value)

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/usage/ledger"
 )
 
-// Places is the number of decimal places of a quantity, and the most that a price has.
+// Places is the number of decimal places of a quantity, and the maximum for a price.
 const Places = 10
 
 // Charge is usage with its price. Without a price list, the price is zero.
@@ -36,7 +36,8 @@ type Period struct{ Start, End int64 }
 // Month is the step of [Period.Cuts] for calendar months.
 const Month = 0
 
-// Cuts returns the bounds of the period's parts. step is ledger.Hour, ledger.Day or Month.
+// Cuts splits the period into intervals and returns their boundaries, including Start and End. step is ledger.Hour,
+// ledger.Day or Month.
 func (p Period) Cuts(step int64) (cuts []int64) {
 	for at := p.Start; at < p.End; {
 		cuts = append(cuts, at)
@@ -114,7 +115,7 @@ func (b *Book) charges(ctx context.Context, account string, p Period, step int64
 	})
 }
 
-// scaled returns amount/size in the last decimal place of a quantity, rounded to the nearest.
+// scaled returns amount/size in units of 10^-Places, rounded to the nearest integer.
 func scaled(amount *big.Int, size int64) *big.Int {
 	n := new(big.Int).Mul(amount, big.NewInt(1e10))
 	return n.Div(n.Add(n, big.NewInt(size/2)), big.NewInt(size))

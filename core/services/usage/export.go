@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/usage/ledger"
 )
 
-// Settings are the operator's.
+// Settings holds the operator's settings for usage retention and export.
 type Settings struct {
 	Months int    `json:"months"` // how many closed months are kept
 	Export string `json:"export"` // s3://BUCKET/PREFIX in the operator's account; empty for no export
@@ -62,17 +62,17 @@ func (s *Service) destination(ctx context.Context, url string) (bucket, prefix s
 	return bucket, prefix, err
 }
 
-// exported describes how far the export to a URL has come.
+// exported records the progress of the export to a URL.
 type exported struct {
 	URL      string
-	Surveyed int64 // the ledger head's value at the last complete export
-	Final    int64 // the earlier months were exported after they were closed
+	Surveyed int64 // ledger.Head.Surveyed as of the last complete export
+	Final    int64 // months before this time were exported after they closed
 }
 
-// exportIfDue exports after the ledger's daily work.
+// exportIfDue runs an export if the ledger's daily maintenance has run since the last one.
 func (s *Service) exportIfDue(ctx context.Context, _ time.Time) error {
 	if _, err := s.export(ctx, false); err != nil {
-		// so that the status also shows rejected exports
+		// Report the error as internal, so that the server's status also shows rejected exports.
 		return &errs.E{Op: "usage.Export", Kind: errs.Internal, Err: err}
 	}
 	return nil

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// maxLists limits the price lists that hold now, in the future, or for a month that is kept.
+// maxLists limits the stored price lists: current ones, future ones, and those for retained months.
 const maxLists = 200
 
 // Book holds the inputs that must be consistent across a report: the price lists, and the time up to which usage
@@ -26,7 +26,7 @@ type Book struct {
 	Lists []*price.List // the oldest first
 
 	service  *Service
-	revision kv.Index // revision of the head
+	revision kv.Index // revision of the ledger.Head row
 }
 
 // Open returns the current Book.
@@ -44,7 +44,7 @@ func (s *Service) Open(ctx context.Context) (*Book, error) {
 	return b, controlstore.Failed("usage.Open", err)
 }
 
-// listAt returns the list that holds at a time, or nil.
+// listAt returns the list in effect at the given time, or nil.
 func (b *Book) listAt(at int64) *price.List {
 	for _, l := range slices.Backward(b.Lists) {
 		if l.Start() <= at {
@@ -54,7 +54,7 @@ func (b *Book) listAt(at int64) *price.List {
 	return nil
 }
 
-// Currency returns the currency of the month of a time, or "" if the month has no prices.
+// Currency returns the currency of the month that contains at, or "" if the month has no prices.
 func (b *Book) Currency(at int64) string {
 	if l := b.listAt(ledger.MonthOf(at, 1) - 1); l != nil {
 		return l.Currency
@@ -98,6 +98,8 @@ func (s *Service) replaceList(ctx context.Context, from string, next *price.List
 	}
 }
 
+// planList adds, replaces or (if next is nil) deletes the price list dated from, and prunes lists that only expired
+// months used. It rejects changes to closed months and mid-month currency changes.
 func (b *Book) planList(batch *kv.Batch, from string, next *price.List) error {
 	at, exists := slices.BinarySearchFunc(b.Lists, from, func(l *price.List, from string) int {
 		return strings.Compare(l.From, from)

@@ -42,12 +42,12 @@ type Line struct {
 	Unit      string          `json:"unit"`
 	Quantity  decimal.Decimal `json:"quantity"`
 	Cost      decimal.Decimal `json:"cost"`
-	// Measured is the whole number from which Quantity follows: seconds, bytes times seconds, requests or bytes.
+	// Measured is the raw integer from which Quantity is derived: seconds, bytes times seconds, requests or bytes.
 	Measured decimal.Decimal `json:"measured"`
 }
 
-// parseMonth returns the beginning of a month that the ledger can have. "current" is the latest such month, and
-// "last" the one before.
+// parseMonth returns the start of a month, which must be neither expired nor in the future. It also accepts "current",
+// and "last" for the month before.
 func (b *Book) parseMonth(month string) (int64, error) {
 	now := max(b.Through, b.service.Now().Unix())
 	if month == "last" {

@@ -46,7 +46,7 @@ import (
 
 const pricesPrefix, settingsRow, exportedRow, deletedPrefix = "up", "uc", "ux", "un"
 
-// Declaration declares the inbox in the control shard, and the quota of the ledger.
+// Declaration declares the control shard's inbox of unprocessed usage records, and the ledger's quota.
 func Declaration() table.Declaration {
 	return table.Join(table.Quotas(ledger.Quota), table.Declaration{
 		Prefixes: []string{meter.InboxPrefix}, Families: controlstore.Unowned(meter.InboxPrefix),
@@ -65,7 +65,7 @@ type Config struct {
 	Metrics  *controller.Metrics // may be nil
 }
 
-// Service is safe for concurrent use. Its errors have a kind of package errs.
+// Service reports and exports usage and cost. It is safe for concurrent use. Its errors carry an errs.Kind.
 type Service struct {
 	Config
 	readers *controller.Turns
@@ -76,7 +76,7 @@ type Service struct {
 	refreshAt  time.Time
 }
 
-// NewService returns a Service, whose ledger stands still unless some node calls Run.
+// NewService returns a Service. The ledger is maintained only while some node calls Run.
 func NewService(c Config) *Service {
 	return &Service{Config: c, readers: controller.NewTurns(1, 2)}
 }
@@ -86,7 +86,7 @@ func (s *Service) Now() time.Time { return kv.TimeOf(s.Ledger.Store).Steady.UTC(
 
 // Run does the background work while this process is the coordinator, until ctx is done.
 func (s *Service) Run(ctx context.Context) {
-	// A job comes again after a minute, or after a multiple of what it has taken, which bounds its share of a core.
+	// Each job reruns after a multiple of its last run time, but at least a minute, which bounds its CPU share.
 	job := func(
 		name string, multiple, longest time.Duration, run func(context.Context, time.Time) error,
 	) func(context.Context) {
@@ -125,8 +125,8 @@ func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 	return s.Ledger.Maintain(ctx, now.Unix(), settings.Months)
 }
 
-// Update lets the next reading include the last seconds: it stores the counts of this node, and on an idle coordinator
-// it brings the ledger up to date. Errors are left to the background work, which meets them too.
+// Update makes the latest usage visible to the next read: it flushes this node's counters and, on an idle coordinator,
+// brings the ledger up to date. It ignores errors, because the background job hits the same ones.
 func (s *Service) Update(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
@@ -138,7 +138,8 @@ func (s *Service) Update(ctx context.Context) {
 	}
 }
 
-// Refresh is like Update for the calls of tenants, who together get a twentieth of the time for that.
+// Refresh is a rate-limited Update for tenant requests. Together they may spend about a twentieth of the time in
+// Update.
 func (s *Service) Refresh(ctx context.Context) {
 	if !s.refreshing.TryLock() {
 		return
@@ -164,12 +165,12 @@ func (s *Service) Rewind(ctx context.Context) error {
 	return controlstore.Failed("usage.Rewind", err)
 }
 
-// maxCount is far more than a node counts for a resource in a minute, and too little for a stolen host to make the
-// sums of the ledger overflow into ever more lines.
+// maxCount is far above any real per-minute count for a resource, but low enough that a compromised host cannot make
+// ledger sums overflow into ever more entries.
 const maxCount = 1 << 44
 
-// Accept returns a metric.Deliver that takes the counts of a report, and passes the rest to next. It drops counts that
-// no honest node sends.
+// Accept returns a metric.Deliver that sends usage reports to the ledger, and all other reports to next. It drops
+// counts that no honest node sends.
 func Accept(l *ledger.Ledger, products meter.Products, next metric.Deliver) metric.Deliver {
 	impossible := func(a meter.Amount) bool {
 		p, unit := products.Find(a.Resource.Service, a.Type)
@@ -189,13 +190,13 @@ func Accept(l *ledger.Ledger, products meter.Products, next metric.Deliver) metr
 	}
 }
 
-// deletedAccount is what the bills of a deleted account need.
+// deletedAccount keeps a deleted account's name and deletion time for its bills.
 type deletedAccount struct {
 	Name string
 	At   int64
 }
 
-// AccountHooks returns what keeps the name of an account that is deleted. The usage stays.
+// AccountHooks returns the hooks that record an account's name when it is deleted. Its usage is kept.
 func (s *Service) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "usage", Final: true, Remove: func(ctx context.Context, account string) (bool, error) {
 		a, err := s.IAM.Account(ctx, account)
@@ -221,7 +222,7 @@ func (s *Service) nameOf(ctx context.Context, account string, month int64) (stri
 	return a.DisplayName, err
 }
 
-// get leaves record alone if the row does not exist.
+// get decodes a JSON row into record. It leaves record unchanged if the row does not exist.
 func (s *Service) get(ctx context.Context, key string, record any) error {
 	value, err := s.Ledger.Store.Get(ctx, ledger.Shard, []byte(key))
 	if err == nil {

@@ -3,7 +3,7 @@
 //
 //	go run ./integration/actions/gen integration/actions/testdata/reference.tsv [SERVICE...]
 //
-// It refreshes the services that the file has, and adds those that are named by their prefixes in policies.
+// It refreshes the services already in the file and adds those given as arguments, by IAM service prefix.
 package main
 
 import (

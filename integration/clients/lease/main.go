@@ -56,7 +56,7 @@ func run(ctx context.Context, bucket, path string) error {
 	return contest(ctx, leaser)
 }
 
-// rules walks through the life of a lease with two owners.
+// rules checks the lease lifecycle step by step, with two owners.
 func rules(ctx context.Context, leaser func(string, time.Duration) *lss3.Leaser) error {
 	a, b := leaser("a", time.Minute), leaser("b", time.Minute)
 	first, err := a.AcquireLease(ctx)

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// steppedMachine has clocks that stand still at the second which the file TEST_TIME holds. Only what is decided by the
-// time of day follows them, so elections and leases take their real time. The test builds this file into the server.
+// steppedMachine has clocks that are frozen at the Unix time stored in the file named by TEST_TIME. Only logic based on
+// the time of day uses them, so elections and leases run in real time. The test builds this file into the server.
 type steppedMachine struct{}
 
 func (steppedMachine) Clocks() (time.Time, time.Duration) {

@@ -27,7 +27,7 @@ type Body struct {
 // Trailer is a header after the body.
 type Trailer struct{ Name, Value string }
 
-// Seed returns a signature for the first chunk to follow, for tests without a request.
+// Seed returns a seed signature from which chunk signatures are chained, for tests that have no signed request.
 func Seed(secret, timestamp, region string) *sigv4.Verified {
 	v := &sigv4.Verified{Version: 4, Region: region, Service: "s3", Date: timestamp[:8], Timestamp: timestamp}
 	v.SigningKey = sigv4.DeriveKey(secret, v.Date, v.Region, v.Service)

@@ -48,8 +48,9 @@ func Open(node *peer.Node, nodeID string, id blobref.DeviceID) *Device {
 	return open(node, nodeID, id, nil)
 }
 
-// OpenOnDemand is like Open for a restricted node, which can use only Up and Usage. The device makes no calls while it
-// works and nobody asks for its state. So the first result of Up or Usage after a pause may be old.
+// OpenOnDemand is like Open for a restricted node (a compute-only node without the master key), which can use only Up
+// and Usage. A healthy device is polled only when its state is read. So the first result of Up or Usage after a pause
+// may be old.
 func OpenOnDemand(node *peer.Node, nodeID string, id blobref.DeviceID) *Device {
 	return (&Device{node: node, nodeID: nodeID, id: id, wanted: make(chan struct{}, 1)}).start()
 }
@@ -66,6 +67,8 @@ func (d *Device) start() *Device {
 	return d
 }
 
+// poll refreshes the cached usage until the device is closed. An on-demand device that is healthy waits for the usage
+// to be read before it polls again.
 func (d *Device) poll() {
 	for pause := time.Duration(0); peer.Sleep(d.life, pause); {
 		u := *d.usage.Load()
@@ -197,6 +200,7 @@ func (d *Device) Prefetch(ctx context.Context, refs ...blobref.Ref) error {
 	return d.callFor(ctx, opPrefetch, 0, refs)
 }
 
+// callFor applies op to refs in batches. The ring version is sent in the Size field of each request's first reference.
 func (d *Device) callFor(ctx context.Context, op, ringVersion uint64, refs []blobref.Ref) error {
 	for some := range slices.Chunk(refs, 4096) {
 		m := d.request(op, blobref.Ref{Size: int64(ringVersion)})
@@ -330,7 +334,7 @@ func (d *Device) Create(_ context.Context, ref blobref.Ref, back blobref.BackRef
 	if !d.node.Up(d.nodeID) {
 		return nil, fmt.Errorf("%w: %s", peer.ErrUnreachable, d.nodeID)
 	}
-	if u := d.lastUsage(); u.Full && u.Free < ref.Size { // now the pool can still choose another device
+	if u := d.lastUsage(); u.Full && u.Free < ref.Size { // fail early, while the pool can still choose another device
 		return nil, fmt.Errorf("%w: %d bytes free", blob.ErrNoSpace, u.Free)
 	}
 	w := &writer{d: d, left: ref.Size, streams: ref.Size > blob.DefaultSmallLimit}

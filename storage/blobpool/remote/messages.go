@@ -11,13 +11,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// method is the method of all calls to the devices of another node.
+// method is the peer RPC method that carries every operation on another node's devices.
 const method peer.Method = 5
 
-// methodUsage is like method for opUsage alone. It is the only method of devices that restricted nodes may call.
+// methodUsage carries only opUsage. It is the only device RPC open to restricted nodes (compute-only nodes without the
+// master key).
 const methodUsage peer.Method = 24
 
-// A request consists of one of these numbers, the device, a reference, and the fields of the operation. The last frame
+// Opcodes. A request consists of an opcode, a device ID, a blob reference and the operation's arguments. The last frame
 // of a response begins with a status. Before that frame, opRead, opList and opDigests send frames of data and an empty
 // frame.
 //
@@ -33,7 +34,7 @@ const (
 	opQuarantine = 7
 	opUsage      = 8
 	opHold       = 9  // see snapshot.go
-	opInSnapshot = 10 // is followed by the number of a snapshot, and a request for it
+	opInSnapshot = 10 // prefix: followed by a snapshot number and a request to run against that snapshot
 	opDigests    = 11
 	opPrefetch   = 12
 )

@@ -4,8 +4,10 @@
 //
 //   - A [Device] behaves like the local device that it represents: Commit returns nil only after the local device has
 //     synced, and only verified bytes are sent. A broken connection is never reported as a missing or damaged blob.
-//   - A restricted node learns how full a device is, and reaches no blob.
-//   - Bodies are streamed, so memory does not grow with their size. A write whose connection ends early leaves nothing.
+//   - A restricted node (a compute-only node without the master key) can read a device's usage, but cannot access
+//     blobs.
+//   - Blob data is streamed, so memory use does not grow with blob size. A write whose connection ends early leaves
+//     nothing.
 //
 // # Dependencies
 //
@@ -32,7 +34,7 @@ const maxChunks = 64
 type server struct {
 	acquire   func(blobref.DeviceID) (blobpool.Device, func(), bool)
 	chunks    sync.Pool
-	streams   atomic.Int32 // writes that receive frames
+	streams   atomic.Int32 // number of streaming writes in progress
 	snapshots sync.Map     // blobpool.Device by number
 }
 
@@ -122,7 +124,7 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	return nil, fmt.Errorf("unknown device operation %d", op)
 }
 
-// write takes the blob data from the request or from further frames. An empty frame commits the blob.
+// write serves opWrite. The blob data is in the request or in subsequent frames. An empty frame commits the blob.
 func (s *server) write(
 	ctx context.Context, c *peer.Conn, dev blobpool.Device, ref blobref.Ref, d *peer.Decoder,
 ) ([]byte, error) {

@@ -50,7 +50,8 @@ func OpenSnapshot(node *peer.Node, nodeID string, id blobref.DeviceID, number ui
 	return open(node, nodeID, id, peer.Message{opInSnapshot}.Uint(number))
 }
 
-// hold calls release when it no longer needs the device, so that the node can stop while the snapshot is read.
+// hold serves opHold: it takes a snapshot and keeps it readable until the connection closes. It calls release as soon
+// as the snapshot is taken, so that the node can stop while the snapshot is being read.
 func (s *server) hold(c *peer.Conn, dev blobpool.Device, release func()) error {
 	number := rand.Uint64()
 	dir, err := takeSnapshot(c, dev, fmt.Sprintf("%016x", number))

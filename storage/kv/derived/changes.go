@@ -16,7 +16,7 @@ type changeMap interface {
 	Clear(keepNodes bool)
 
 	all() iter.Seq2[string, []byte]
-	// first returns the first change from a key on, or "" if that change lacks the prefix.
+	// first returns the first change whose key is at least from. The key is "" if there is none or it lacks the prefix.
 	first(prefix, from string) (key string, value []byte)
 }
 

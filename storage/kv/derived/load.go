@@ -34,7 +34,7 @@ func Prefix(p string) kv.ScanOptions {
 	return kv.ScanOptions{Lower: []byte(p), Upper: keys.PrefixEnd([]byte(p))}
 }
 
-// overlaps reports whether the Source has a key, or unless end is nil, any key in [key, end).
+// overlaps reports whether the Source's ranges contain key or, if end is not nil, any key in [key, end).
 func (s Source) overlaps(key, end []byte) bool {
 	return slices.ContainsFunc(s.Ranges, func(r kv.ScanOptions) bool {
 		return (bytes.Compare(key, r.Lower) >= 0 || bytes.Compare(end, r.Lower) > 0) &&
@@ -66,7 +66,7 @@ func (t *Table) Follow(ctx context.Context, sub *kv.Subscription) {
 	}
 }
 
-// awaitFailure returns the next error that Load has not made good, or nil once ended is closed.
+// awaitFailure returns the next error that Load has not recovered from, or nil once ended is closed.
 func (t *Table) awaitFailure(ended <-chan struct{}) (err error) {
 	for err == nil {
 		select {
@@ -143,7 +143,8 @@ func (t *Table) Changed(after, upTo kv.Index, f func(key, end []byte, index kv.I
 	return t.disk.Changed(after, upTo, f)
 }
 
-// Advance indicates that the entries include a commit. The owner calls Advance after each commit.
+// Advance records that the entries reflect all commits up to index, and saves them if that is due. The owner calls
+// Advance after each commit.
 func (t *Table) Advance(index kv.Index) {
 	t.index = index
 	if t.due() {

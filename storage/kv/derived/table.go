@@ -6,10 +6,10 @@
 // # Guarantees
 //
 //   - The memory of a Table that has a Disk is bounded while that Disk takes writes.
-//   - After [Table.Load], the owner has been told the current state of each row that has changed, however the last
-//     process has ended.
-//   - A Table is computed again if another binary or other settings have made it, or if changes may have been missed.
-//     So its encoding is no stored format, and needs no cluster version.
+//   - After [Table.Load], the owner has been told the current state of each row that has changed, even if the previous
+//     process crashed.
+//   - A Table is recomputed if it was built by a different binary or with different settings, or if changes may have
+//     been missed. Its encoding can therefore change freely, without a new cluster version.
 //
 // # Dependencies
 //
@@ -36,8 +36,9 @@ type Disk interface {
 	Get(key string) ([]byte, error)
 	// Scan calls f with the entries that have a prefix, from the key prefix+from on, until f returns false.
 	Scan(prefix, from string, f func(key, value []byte) bool) error
-	// Write stores the changes and the result of Saved atomically. A nil value deletes an entry. If replace is true,
-	// all earlier entries are deleted. Write returns ErrBusy instead of waiting for compactions.
+	// Write stores the changes atomically together with saved, which Saved returns from then on. A nil value deletes an
+	// entry. If replace is true, all earlier entries are deleted. Write returns ErrBusy instead of waiting for
+	// compactions.
 	Write(changes iter.Seq2[string, []byte], saved kv.Index, replace bool) error
 	// Changed calls f with the keys of the rows that the commits in (after, upTo] have put or deleted. It returns
 	// kv.ErrCompacted if it does not know all of these commits. Unless end is nil, a commit has deleted the rows in
@@ -47,7 +48,7 @@ type Disk interface {
 	Close()
 }
 
-// ErrBusy means that a Disk will take a write later.
+// ErrBusy means that a Disk cannot accept a write now, and the caller should retry later.
 var ErrBusy = errors.New("derived: the disk is busy")
 
 // entryOverhead is an entry's approximate memory use besides its key and its value.
@@ -63,14 +64,13 @@ type Table struct {
 	changes changeMap
 	bytes   int      // total size of changes
 	index   kv.Index // the last commit that the entries include; 0 while they are incomplete
-	saved   kv.Index // the same for disk
+	saved   kv.Index // the last commit that the entries on disk include
 	failure atomic.Pointer[error]
 	failed  chan struct{} // gets a value when failure is set
 }
 
-// Open returns the Table with a name, which the caller must load and close. settings must describe everything besides
-// the rows and the binary on which the entries depend. The Table stays in memory if the metadata store has no Disk for
-// it.
+// Open returns the named Table, which the caller must load and close. settings must describe everything besides the
+// rows and the binary on which the entries depend. The Table stays in memory if the metadata store has no Disk for it.
 func Open(store kv.Store, name, settings string) *Table {
 	t := &Table{changes: newChangeMap(), failed: make(chan struct{}, 1)}
 	if replica, ok := store.(interface {

@@ -3,8 +3,8 @@
 //
 // # Guarantees
 //
-//   - The same batches in the same order result in the same bytes. Apply depends on neither time, chance, nor the order
-//     of maps.
+//   - The same batches in the same order result in the same bytes. Apply depends on neither time, randomness, nor map
+//     iteration order.
 //   - The record of a shard (its index and log position) is written in the same Pebble batch as the changes of a
 //     commit, so a crash cannot separate them.
 //   - Log entries that were already applied are skipped, so a log can be replayed safely.
@@ -51,8 +51,7 @@ const (
 
 	storeShard = 0xFFFF // shard number for data about the whole store
 
-	// DerivedPrefix is the Pebble key prefix of the tables that a node computes for itself: the class 2 of that shard
-	// number.
+	// DerivedPrefix is the Pebble key prefix of the tables that a node computes for itself: class 2 of storeShard.
 	DerivedPrefix = "\xff\xff\x02"
 )
 
@@ -97,7 +96,7 @@ func recordKey(s kv.Shard) []byte {
 	return keys.AppendByte(keys.AppendByte(keys.AppendUint16(nil, uint16(s)), classMeta), 'i')
 }
 
-// Record is the record of a shard.
+// Record is a shard's applied state: how far its commits and its log have progressed.
 type Record struct {
 	Index    kv.Index // index of the last commit
 	Position uint64   // position of the last applied entry in the engine's log; 0 if the engine has no log

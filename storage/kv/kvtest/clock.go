@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Clocked is a store whose kv.Time a test sets.
+// Clocked wraps a store so that a test can control its kv.Time.
 type Clocked struct {
 	kv.Store
 	InDoubt atomic.Bool

@@ -38,7 +38,7 @@ func (w *witness) learn(n uint64) {
 	}
 }
 
-// crashRun is the time between two crashes of a store under load.
+// crashRun drives a store under load between two simulated crashes, and records what its clients observed.
 type crashRun struct {
 	t       *testing.T
 	st      kv.Store

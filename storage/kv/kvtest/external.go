@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// External is a store whose index shards have the limits and the failures of a database, for tests of its users. Keys
-// are limited to 3,070 bytes, and a View expires after 30 seconds.
+// External wraps a store so that its index shards simulate the limits and failures of an external database. Keys are
+// limited to 3,070 bytes, and a View expires after 30 seconds.
 type External struct {
 	kv.Store
 	RowDelay time.Duration // time that a step of an iterator takes
@@ -19,9 +19,9 @@ type External struct {
 	Unassigned atomic.Bool  // all index shards are assigned to other nodes
 	Reads      atomic.Int64 // calls of Get and View for index shards
 	Commits    atomic.Int64 // calls of Commit for index shards
-	Nested     atomic.Int64 // calls of these kinds while a View was open
-	// FailAt is the value of Reads that makes a read fail. A Get fails at once. A View comes from a deposed primary: it
-	// has no rows, and only Close fails.
+	Nested     atomic.Int64 // reads and commits made while a View was open
+	// FailAt injects a failure into the read that brings Reads to this value. A Get fails at once. A View acts as if it
+	// came from a deposed primary: it has no rows, and only Close fails.
 	FailAt atomic.Int64
 
 	views atomic.Int64

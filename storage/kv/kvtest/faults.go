@@ -17,8 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// fault makes operations of some kinds fail for some files. It starts at operation number after, counted from when it
-// is armed.
+// fault injects err into the operations in ops, on the files that match file. It begins with the after'th such
+// operation since it was armed.
 type fault struct {
 	name  string
 	ops   []fsOp

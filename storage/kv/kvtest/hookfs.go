@@ -19,8 +19,8 @@ const (
 	fsClose             // close a file
 )
 
-// hookFS calls before in front of every operation that changes something. If it returns an error, the operation fails
-// with it. Unlike Pebble's errorfs, it also does this for files from ReuseForWrite, which are recycled logs.
+// hookFS calls its before hook ahead of every mutating operation. If it returns an error, the operation fails with it.
+// Unlike Pebble's errorfs, it also does this for files from ReuseForWrite, which are recycled logs.
 type hookFS struct {
 	vfs.FS
 	before func(op fsOp, path string) error

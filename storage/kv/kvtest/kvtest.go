@@ -3,8 +3,8 @@
 //
 //   - [Run]: conditions, atomicity, revisions, scans, counters, ranges, views, watches, limits, cancellation and
 //     closing.
-//   - [RunModel]: random programs, compared with a simple model in memory, with the engine being closed and opened
-//     again in between.
+//   - [RunModel]: random operation sequences, compared with a simple model in memory, with the engine being closed and
+//     opened again in between.
 //   - [RunLinear]: concurrent histories that must be linearizable.
 //   - [RunCrash]: power failures under load. Nothing may be lost that was committed successfully or seen by a reader.
 //   - [RunFaults]: errors of the device and full devices. They must not cause a panic, an exit, or a commit that
@@ -46,8 +46,8 @@ const timeout = 5 * time.Minute
 // register flags.
 type Flags struct {
 	Crashes  int   // power failures in RunCrash
-	Programs int   // programs in RunModel
-	Seed     int64 // 0 is the default of the tier; see testutil.Seed
+	Programs int   // random operation sequences in RunModel
+	Seed     int64 // 0 selects the test tier's default; see testutil.Seed
 }
 
 // AddFlags registers the flags -kv.crashes, -kv.programs and -kv.seed.

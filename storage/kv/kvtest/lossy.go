@@ -7,15 +7,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Lossy is a store whose views can lose their server, as the views of a compute-only node can. With the zero value of
-// its own fields, no view fails.
+// Lossy wraps a store to inject read failures into views, as when a compute-only node loses its server. No view fails
+// until LoseAfter is called.
 type Lossy struct {
 	kv.Store
 	left atomic.Int64 // reads up to and including the one that fails
 }
 
-// LoseAfter lets some reads of views succeed. The next one fails with kv.ErrUnavailable, and so do all later ones of
-// its view.
+// LoseAfter lets the given number of view reads succeed. The next one fails with kv.ErrUnavailable, and so do all later
+// ones of its view.
 func (l *Lossy) LoseAfter(reads int) { l.left.Store(int64(reads) + 1) }
 
 // Lost reports whether a read has failed as LoseAfter arranged. If none has, the failure is canceled.

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// RunModel runs random programs against the engine and a map, and compares all results.
+// RunModel runs random operation sequences against the engine and a map, and compares all results.
 func RunModel(t *testing.T, open Engine, flags *Flags) {
 	seed := flags.seed(t)
 	for p := range flags.Programs {
@@ -83,7 +83,7 @@ func (m *modelRun) step() {
 	}
 }
 
-// key returns one of a few keys, so that programs use the same ones again. Counters have other names.
+// key returns one of a few keys, so that operations often hit the same key. Counters have other names.
 func (m *modelRun) key() string {
 	b := make([]byte, 1+m.rng.IntN(3))
 	for i := range b {

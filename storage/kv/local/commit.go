@@ -88,7 +88,7 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 func (sh *shard) waitSynced(pb *pebble.Batch, index kv.Index) (kv.Result, error) {
 	err := pb.SyncWait()
 	if failure := sh.st.guard.Err(); failure != nil {
-		err = failure // the guard may have reported a failed sync as successful
+		err = failure // pebbledb.Guard may have hidden a failed sync from Pebble
 	}
 	if err != nil {
 		// Do not close the batch, because Pebble may still refer to it.
@@ -143,8 +143,8 @@ func (sh *shard) refuse(ctx context.Context, b *kv.Batch, err error) error {
 	return &refusal.ConditionError
 }
 
-// spareLen is how many bytes a batch may put while the device is short of space, if it also deletes something. It may
-// put more to name what it deletes.
+// spareLen is how many bytes a batch may put while the device is short of space, if it also deletes something. frees
+// adds an allowance for rows that refer to the deleted keys.
 const spareLen = 16 << 10
 
 // rangeLen is the assumed size of a deleted range, since its rows are not known. They may be the parts of a large

@@ -36,7 +36,7 @@ type Config struct {
 	WatchBatches int
 	WatchBytes   int
 
-	// DerivedBytes is the memory of each table of package derived. A table that needs more is stored.
+	// DerivedBytes is the memory limit of each derived.Table. A larger table spills to disk.
 	DerivedBytes int
 	// Program identifies the code that computes those tables. Empty means a checksum of the executable.
 	Program string

@@ -25,8 +25,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
-// The tables of package derived share Pebble's log with the commits, so a table is never ahead of the rows, and needs
-// no sync. Their keys are in no shard, and are not replicated.
+// Key prefixes for derived tables (see package derived), and for the journal of recently changed keys from which they
+// catch up after a restart. The tables share Pebble's log with the commits, so a table is never ahead of the rows, and
+// needs no sync. Their keys are in no shard, and are not replicated.
 const (
 	journalPrefix = fsm.DerivedPrefix + "j" // slot -> the index of a commit, and the keys that it has changed
 	savedPrefix   = fsm.DerivedPrefix + "s" // name -> the index of a commit, the binary and the settings
@@ -39,7 +40,7 @@ const derivedFile = "DERIVED"
 
 type derivedState struct {
 	on      atomic.Bool // derivedFile exists, and commits are added to the journal
-	open    sync.Map    // the *derivedDisk that has each name
+	open    sync.Map    // open tables: name -> *derivedDisk
 	program func() string
 }
 
@@ -56,7 +57,7 @@ func (st *pebbleStore) openDerived() {
 	}
 }
 
-// sumOfProgram returns a checksum of the running executable, or else a text that no other process has.
+// sumOfProgram returns a checksum of the running executable, or a random string if it cannot be read.
 func sumOfProgram() string {
 	f, err := os.Open("/proc/self/exe")
 	if err != nil {
@@ -70,7 +71,8 @@ func sumOfProgram() string {
 	return fmt.Sprint(sum.Sum64())
 }
 
-// startDerived deletes what was ignored so far, and begins the journal with the events that watchers can still get.
+// startDerived enables derived tables on disk. It deletes any stale derived data, seeds the journal with the events
+// still buffered for watchers, and creates derivedFile.
 func (st *pebbleStore) startDerived() error {
 	sh := st.shards[kv.Control]
 	sh.mu.Lock()
@@ -110,12 +112,13 @@ func discardDerived(fsys vfs.FS, dir string) error {
 	return pebbledb.SyncDir(fsys, dir)
 }
 
-// Here and below, the errors of batches are ignored, because only indexed batches have any.
+// deletePrefix adds a deletion of all keys with the prefix to pb. Here and below, batch errors are ignored, because
+// only indexed batches return any.
 func deletePrefix(pb *pebble.Batch, prefix string) {
 	_ = pb.DeleteRange([]byte(prefix), keys.PrefixEnd([]byte(prefix)), nil)
 }
 
-// journalKey returns the slot of a commit. The journal is a ring, so nothing has to be deleted.
+// journalKey returns the slot of a commit. The journal is a ring buffer, so nothing has to be deleted.
 func journalKey(index kv.Index) []byte {
 	return binary.BigEndian.AppendUint32([]byte(journalPrefix), uint32(index%derived.JournalLen))
 }
@@ -154,8 +157,8 @@ func addToJournal(pb *pebble.Batch, index kv.Index, ev kv.Event) {
 	_ = pb.Set(journalKey(index), value, nil)
 }
 
-// Derived returns the place of the table with a name; see derived.Open. It returns nil if that table is open already,
-// or if st is nil.
+// Derived returns the on-disk storage for the named table; see derived.Open. It returns nil if that table is open
+// already, or if st is nil.
 func (st *Store) Derived(name, settings string) derived.Disk {
 	if st == nil {
 		return nil

@@ -12,9 +12,9 @@ import (
 
 const (
 	filterWords, maxFilterWords = 1 << 17, 1 << 23 // 1 MiB at first, and up to 64 MiB
-	// keysPerWord is the load at which a filter lets a few percent of the absent keys pass.
+	// keysPerWord is the load at which the false positive rate is a few percent.
 	keysPerWord = 8
-	// filterAfter is the number of reads of absent keys that makes a filter worth its scan.
+	// filterAfter is the number of reads of absent keys after which a filter is worth the scan that builds it.
 	filterAfter = 1000
 )
 
@@ -26,7 +26,7 @@ type keyFilter struct {
 	words []atomic.Uint64
 	keys  atomic.Int64 // number of added keys that were new to the filter
 	ready atomic.Bool  // the filter also has the keys that were written before it was created
-	small atomic.Bool  // those keys are too many, and a larger filter is possible
+	small atomic.Bool  // the existing keys did not fit, and a larger filter is allowed
 }
 
 func (f *keyFilter) capacity() int64 { return keysPerWord * int64(len(f.words)) }
@@ -52,8 +52,8 @@ func (f *keyFilter) lacks(key []byte) bool {
 	return word.Load()&bits != bits
 }
 
-// renewFilter begins to make a filter if there is a need for one, or if the last one is full of keys that may be
-// deleted by now. The caller must hold the shard's lock.
+// renewFilter starts building a filter in the background if one is needed, or if the last one is full of keys that may
+// be deleted by now. The caller must hold the shard's lock.
 func (sh *shard) renewFilter() {
 	r := &sh.rows
 	old := r.filter.Load()

@@ -38,7 +38,7 @@ func pebbleOptions(
 		// compacted.
 		CompactionConcurrencyRange: func() (int, int) { return 1, max(1, runtime.GOMAXPROCS(0)/2) },
 	}
-	// pebbledb knows only the tables of the manifest
+	// pebbledb tracks only tables that are listed in the manifest.
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	o.Experimental.L0CompactionConcurrency = 4
 	o.Experimental.CompactionDebtConcurrency = 256 << 20
@@ -54,7 +54,7 @@ func pebbleOptions(
 }
 
 // eventListener logs the events of Pebble at level debug, and problems at higher levels. It calls changed after events
-// that may change the pressure.
+// that may change the write backpressure.
 func eventListener(log *slog.Logger, changed func(), damage *damageLog) *pebble.EventListener {
 	debug := func(what string, args ...any) {
 		if log.Enabled(context.Background(), slog.LevelDebug) {

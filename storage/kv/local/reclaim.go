@@ -33,7 +33,7 @@ func (sh *shard) sampleDeletes(b *kv.Batch) {
 	}
 }
 
-// Freed tells the store how many bytes a deletion of a range has removed from a shard, which must exist.
+// Freed tells the store how many bytes a range deletion has removed from shard s. The shard must exist.
 func (st *pebbleStore) Freed(s kv.Shard, bytes uint64) { st.shards[s].deleted.Add(bytes) }
 
 // Size estimates the bytes on the disk that the keys in [lower, upper) of a shard take. A nil bound is the beginning or

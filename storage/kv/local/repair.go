@@ -18,7 +18,7 @@ import (
 
 // RepairOptions are the options of Repair.
 type RepairOptions struct {
-	// Accept allows to continue if data is lost. Without it, such a store is not changed.
+	// Accept lets the repair proceed even if data is lost. Without it, such a store is left unchanged.
 	Accept bool
 	// Row is called for every row that can be read, in order. It must not keep its arguments.
 	Row func(s kv.Shard, key, value []byte)
@@ -145,7 +145,7 @@ func (st *pebbleStore) readable(r *RepairReport, row func(kv.Shard, []byte, []by
 	return len(lost) == 0, err
 }
 
-// The directory of a store's copy has the store's name and a suffix: the first while it is written, then the second.
+// Suffixes of the repaired copy's directory name, while it is being written and once it is complete.
 const partialSuffix, completeSuffix = ".repairing", ".repaired"
 
 // replace copies the readable rows to a new store and replaces this one with it.
@@ -191,7 +191,7 @@ func resumeReplace(fsys vfs.FS, dir string) error {
 	} else if err != nil {
 		return err
 	}
-	// A start that was refused has made the directory again, but no store.
+	// The directory may exist without a store, because a failed start recreates it.
 	if found, err := pebble.Peek(dir, fsys); err == nil && found.Exists {
 		return nil
 	} else if err != nil && !oserror.IsNotExist(err) {

@@ -19,7 +19,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
 )
 
-// The methods of this file make a store the state of a replicated log. Commit must not be used together with them.
+// The methods in this file let a store serve as the state machine of a replicated log. They must not be mixed with
+// Commit.
 
 // Apply applies the entry at a position of a shard's log; a nil batch only moves the position. The entry is durable in
 // the log, so its changes are visible at once and are not synced. Watchers share the keys and values of b, so nobody
@@ -137,7 +138,8 @@ func (st *pebbleStore) Import(
 		return err
 	}
 	defer st.leave()
-	dir := st.cfg.FS.PathJoin(st.cfg.Dir, fmt.Sprint("import-", s)) // inside, so that a mirror has the tables too
+	// Inside the store's directory, so that mirrorfs replicates the tables.
+	dir := st.cfg.FS.PathJoin(st.cfg.Dir, fmt.Sprint("import-", s))
 	if err := errors.Join(st.cfg.FS.RemoveAll(dir), st.cfg.FS.MkdirAll(dir, 0o700)); err != nil {
 		return fmt.Errorf("local: import shard %d: %w", s, err)
 	}

@@ -227,8 +227,8 @@ func (st *pebbleStore) Close() error {
 	return st.closeErr
 }
 
-// flushLongLog spares the next start the replay of a long log. If the flush fails or takes long, the log still has
-// everything.
+// flushLongLog flushes the memtable if the WAL is large, so that the next start need not replay it. If the flush fails
+// or takes long, the log still has everything.
 func (st *pebbleStore) flushLongLog() {
 	const longLog = 512 << 10
 	if st.guard.Err() != nil || st.space.low.Load() || st.db.Metrics().WAL.Size < longLog {
@@ -243,7 +243,7 @@ func (st *pebbleStore) flushLongLog() {
 }
 
 func (st *pebbleStore) closeFiles() error {
-	st.compactions.Unregister() // Pebble's Close would wait for those that the flush sets off
+	st.compactions.Unregister() // otherwise Pebble's Close would wait for the compactions that the flush triggers
 	st.flushLongLog()
 	failed := st.guard.Err() != nil
 	err := st.db.Close()

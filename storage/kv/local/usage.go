@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
-// Usage returns metrics for metrics. After Close they are all zero.
+// Usage returns the store's statistics. After Close they are all zero.
 func (st *pebbleStore) Usage() kv.Usage {
 	if !st.gate.enter() {
 		return kv.Usage{}
@@ -60,7 +60,7 @@ func (st *pebbleStore) Checkpoint(dir string) error {
 	if err != nil {
 		return fmt.Errorf("local: checkpoint to %s: %w", dir, err)
 	}
-	return st.Err() // the guard may have reported a failed sync as successful
+	return st.Err() // pebbledb.Guard may have hidden a failed sync from Pebble
 }
 
 func (st *pebbleStore) checkpoint(dir string) error {

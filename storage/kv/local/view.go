@@ -35,7 +35,8 @@ func (st *pebbleStore) View(ctx context.Context, s kv.Shard) (kv.View, error) {
 	ready := filter != nil && filter.ready.Load()
 	v := &view{st: st, shard: s, rows: &sh.rows, snap: st.db.NewSnapshot()}
 	if ready && filter == sh.rows.filter.Load() {
-		// a filter that was finished later may lack keys that were deleted since
+		// Use only a filter that was complete before the snapshot. A later one may lack keys that have been deleted
+		// since.
 		v.filter = filter
 	}
 	st.views.Add(1)

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// rowOverhead is added to the size of a batch for each key, to limit the rows of a group.
+// rowOverhead is added to a batch's size for each key, which bounds the number of rows in a group commit.
 const rowOverhead = 256
 
 // Commit implements kv.Store. The batches that wait for a shard share a transaction, but each has its own index and
@@ -85,6 +85,8 @@ func cloneBatch(b *kv.Batch) (own *kv.Batch, longestKey int) {
 	return own, longestKey
 }
 
+// commitGroup applies a group of queued batches in one SQL transaction, and sets each request's result. A batch whose
+// conditions fail is skipped without affecting the others.
 func (sh *shard) commitGroup(group []*request[batch, kv.Index]) {
 	var keys []string
 	for _, r := range group {
@@ -92,7 +94,8 @@ func (sh *shard) commitGroup(group []*request[batch, kv.Index]) {
 			keys = append(keys, dataKey(c.Key))
 		}
 		for _, o := range r.in.Ops {
-			if o.Kind == kv.OpAdd || o.Kind == kv.OpPut { // a put counts only if its key is new
+			// Read put keys too: only new keys increase the shard's key count.
+			if o.Kind == kv.OpAdd || o.Kind == kv.OpPut {
 				keys = append(keys, dataKey(o.Key))
 			}
 		}

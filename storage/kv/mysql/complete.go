@@ -13,19 +13,21 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// An import of a dump can break off or skip rows, and still bring the head of a shard, which sorts first. So every read
-// also asks for the shard's tail, a row that sorts last. And the head has the number of the shard's keys, which a Store
-// compares with the table before its first use of the shard, and again after any failure.
+// This file detects an incompletely imported SQL dump. An import can stop early or skip rows and still include a
+// shard's head row, which sorts first. So every read also fetches the shard's tail, a sentinel row that sorts last. The
+// head also stores the shard's key count, which a Store checks against the table before first using the shard, and
+// again after any failure.
 const (
 	tailKey  = dataEnd
 	keysMark = ", keys "
 
-	// maxCounted is the size of the largest shard that is compared. Counting takes about a third of a second then.
+	// maxCounted is the key count above which a shard's count is not verified. Counting that many keys takes about a
+	// third of a second.
 	maxCounted = 1_000_000
-	// uncounted represents the number of keys of a shard that was larger when Recount saw it.
+	// uncounted is the key count stored for a shard that had more than maxCounted keys when Recount ran.
 	uncounted = 1 << 62
 
-	// format is the suffix of the identity. Heads of formerFormat have no key count, and their shards no tail.
+	// format is the suffix of Store.identity. Heads of formerFormat have no key count, and their shards no tail.
 	format, formerFormat = "format 6", "format 1"
 )
 
@@ -38,7 +40,7 @@ func (s *Store) owns(owner string) bool {
 
 var errFormerFormat = fmt.Errorf("%w: its older format is converted once all shards are there", ErrEmpty)
 
-// keysOf returns the number of keys in the value of a head.
+// keysOf parses the key count from a head row's value.
 func keysOf(head []byte) int64 {
 	_, rest, _ := strings.Cut(string(head), keysMark)
 	number, _, _ := strings.Cut(rest, ",")
@@ -60,8 +62,9 @@ func (tx *transaction) checkComplete(ctx context.Context, hasTail bool) error {
 	return tx.compareKeys(ctx, tx.conn, tx.keys)
 }
 
-// compareKeys compares the rows of the shard with its head, and remembers the verdict. expected is a recent number of
-// keys. Head and rows are read by one statement, and so from one snapshot.
+// compareKeys checks the shard's row count against the count in its head, and caches the result. expected is a recent
+// key count, used to skip empty and very large shards. Head and rows are read by one statement, and so from one
+// snapshot.
 func (sh *shard) compareKeys(ctx context.Context, conn *sql.Conn, expected int64) (verdict error) {
 	if 0 < expected && expected <= maxCounted {
 		var rows int64
@@ -80,7 +83,8 @@ func (sh *shard) compareKeys(ctx context.Context, conn *sql.Conn, expected int64
 	return verdict
 }
 
-// checkShards looks for all tails, and counts the keys of some shards that are not known to be complete.
+// checkShards checks that every shard has its tail row, and counts the keys of some shards that are not known to be
+// complete.
 func (s *Store) checkShards(ctx context.Context, heads []kv.Value) (partial error) {
 	tails, err := s.readRows(ctx, tailKey)
 	if err != nil {

@@ -19,9 +19,9 @@ import (
 const (
 	// DefaultShards counts 256 index shards and the control shard.
 	DefaultShards = 257
-	// MaxShards keeps a query for all heads below Vitess's limit of 10,000 rows.
+	// MaxShards keeps a query that returns one row per shard below Vitess's limit of 10,000 rows.
 	MaxShards = 4097
-	// MaxKeyLen is the maximum length of a key in bytes: InnoDB's 3,072, less the shard and the class of the row.
+	// MaxKeyLen is the maximum length of a key in bytes: InnoDB's 3,072, minus the shard number and the row class byte.
 	MaxKeyLen = 3069
 
 	defaultTimeout     = 10 * time.Second
@@ -150,7 +150,7 @@ func (l *location) set(name, value string) error {
 	return nil
 }
 
-// password returns the content of the password file, or otherwise if the URL names no file.
+// password returns the contents of the password file. If the URL names no file, it returns its argument.
 func (l *location) password(otherwise string) (string, error) {
 	if l.passwordFile == "" {
 		return otherwise, nil
@@ -162,7 +162,7 @@ func (l *location) password(otherwise string) (string, error) {
 	return strings.TrimRight(string(data), "\r\n"), nil
 }
 
-// tlsConfig returns nil for tls=off. The driver adds the name of the server.
+// tlsConfig returns the client TLS configuration, or nil for tls=off. The driver adds the name of the server.
 func (l *location) tlsConfig() (*tls.Config, error) {
 	if !l.tls {
 		return nil, nil

@@ -17,7 +17,7 @@ const (
 	ErrUnreachable = reason("the index database is unreachable")
 	// ErrReadOnly means that the database refuses writes. Reads fail too, because a replica may be stale.
 	ErrReadOnly = reason("the index database is read-only")
-	// ErrEmpty means that the database, the table or the head of a shard is missing.
+	// ErrEmpty means that the database, the table or a shard's head row is missing.
 	ErrEmpty = reason("the index database is empty or incomplete")
 	// ErrForeign means that the database was created with another cluster ID, number of shards or format.
 	ErrForeign = reason("the index database belongs to another cluster")
@@ -46,7 +46,7 @@ const (
 // ErrDenied comes together with ErrUnreachable if the database has refused the user or the password.
 var ErrDenied = errors.New("the login was refused")
 
-// ErrPartial comes together with ErrEmpty if a shard has its head, but not all other rows.
+// ErrPartial accompanies ErrEmpty if a shard has its head row but lacks some other rows.
 var ErrPartial = errors.New("rows are missing")
 
 // classify turns an error of the driver into an error with a reason.

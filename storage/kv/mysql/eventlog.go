@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Commits store their events only while a watcher holds a lease on the shard. The end of the lease is in the head, in
-// Unix seconds of the database's clock, and stays there until the last event has been deleted.
+// Commits store their events only while a watcher holds a lease on the shard. The lease's expiry time is stored in the
+// shard's head row, in Unix seconds of the database's clock, and stays there until the last event has been deleted.
 const (
 	leaseMark     = ", logged until "
 	leaseDuration = 5 * time.Minute
@@ -45,7 +45,7 @@ func (tx *transaction) now(ctx context.Context) (seconds int64, err error) {
 	return seconds, err
 }
 
-// trimLog deletes the given events that are no longer needed, and reports whether new events must be stored.
+// trimLog deletes the events that are no longer needed, and reports whether new events must be stored.
 func (tx *transaction) trimLog(ctx context.Context) (leased bool, err error) {
 	if tx.leaseEnd == 0 {
 		return false, nil
@@ -115,7 +115,8 @@ func (c *changes) logEvent(ctx context.Context, b *kv.Batch) error {
 	return err
 }
 
-// keysIn returns the caller's keys of the rows in [from, to), with those that the group has written so far.
+// keysIn returns the user keys (without the class byte) of the rows in [from, to), including those written by earlier
+// batches in this transaction.
 func (c *changes) keysIn(ctx context.Context, from, to string) (keys [][]byte, err error) {
 	for key := range c.dirty {
 		if from <= key && key < to {

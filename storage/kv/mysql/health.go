@@ -88,7 +88,8 @@ func (sh *shard) checkSettings(ctx context.Context, conn *sql.Conn) error {
 	return err
 }
 
-// checkHead returns an error unless head belongs to this cluster and has reached floor. A missing head has nil Data.
+// checkHead returns an error unless the shard's head row belongs to this cluster and its commit index is at least
+// floor. A missing head has nil Data.
 func (sh *shard) checkHead(head kv.Value, floor kv.Index) error {
 	switch owner, _ := parseHead(head.Data); {
 	case head.Data == nil:

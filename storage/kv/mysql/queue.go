@@ -34,7 +34,7 @@ type request[In, Out any] struct {
 
 	size    int // bytes
 	arrived time.Time
-	claimed atomic.Bool // by the worker, or by a caller that gives up
+	claimed atomic.Bool // set by the worker when it takes the request, or by a caller that gives up
 	done    chan struct{}
 }
 

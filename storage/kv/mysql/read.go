@@ -37,6 +37,7 @@ func (s *Store) read(ctx context.Context, n kv.Shard, key string) (readResult, e
 	return r, err
 }
 
+// readGroup serves a group of queued reads in one transaction.
 func (sh *shard) readGroup(group []*request[string, readResult]) {
 	keys := make([]string, len(group))
 	for i, r := range group {

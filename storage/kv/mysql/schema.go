@@ -18,8 +18,8 @@ const createTable = `CREATE TABLE IF NOT EXISTS kv (
 	PRIMARY KEY (shard, k)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC`
 
-// Create creates the table and the heads in an existing database, and so binds the database to the cluster. A sharded
-// keyspace of Vitess must have a VSchema with a vindex on kv.shard.
+// Create creates the table and each shard's head row (its last commit index and owner) in an existing database, and so
+// binds the database to the cluster. A sharded keyspace of Vitess must have a VSchema with a vindex on kv.shard.
 //
 // Create may be repeated, and completes an interrupted call. It returns ErrEmpty for a database that has commits but
 // lacks a head, and otherwise the errors of Health. Create cannot tell a new database from a database that has lost

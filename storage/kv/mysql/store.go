@@ -36,7 +36,7 @@ const viewLifetime = 30 * time.Second
 // Store is a kv.Store in a SQL database.
 type Store struct {
 	dialer     *dialer
-	identity   string // begins the value of every head
+	identity   string // cluster ID, shard count and format; the prefix of every head row's value
 	timeout    time.Duration
 	keptEvents kv.Index
 	shards     []shard
@@ -174,7 +174,7 @@ func (sh *shard) retry(ctx context.Context, try func(context.Context, endpoint) 
 			}
 			sh.failingSince.CompareAndSwap(nil, &start)
 			if limit.Err() != nil {
-				return cmp.Or(previous, err) // this says more than a timeout
+				return cmp.Or(previous, err) // the previous error is more informative than a timeout
 			}
 			if since := sh.failingSince.Load(); since != nil && time.Since(*since) > sh.store.timeout {
 				return err

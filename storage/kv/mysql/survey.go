@@ -12,10 +12,11 @@ import (
 
 var _ kv.Database = (*Store)(nil)
 
-// selectHint begins a query whose result may lack the shards of Vitess that are unavailable.
+// selectHint begins a best-effort query, whose result may omit unavailable Vitess shards.
 const selectHint = "SELECT /*vt+ CONSOLIDATOR=disabled SCATTER_ERRORS_AS_WARNINGS */ "
 
-// fromShards names each shard, so that MySQL seeks in the primary key instead of scanning the table.
+// fromShards returns the FROM and WHERE clauses for the given shards. It lists each shard, so that MySQL seeks in the
+// primary key instead of scanning the table.
 func fromShards(shards []kv.Shard) string {
 	numbers := make([]string, len(shards))
 	for i, n := range shards {
@@ -26,11 +27,12 @@ func fromShards(shards []kv.Shard) string {
 
 func (s *Store) fromAllShards() string { return fromShards(append(kv.IndexShards(s), kv.Control)) }
 
-// Heads returns the index of the last commit of every shard, by one query. The query has no fence, so an index may be
-// stale during a failover; [Store.Head] is linearizable. If any shard is unavailable, the call fails.
+// Heads returns the index of the last commit of every shard, by one query. The query does not confirm that the server
+// is still the primary, so an index may be stale during a failover; [Store.Head] is linearizable. If any shard is
+// unavailable, the call fails.
 func (s *Store) Heads(ctx context.Context) ([]kv.Index, error) {
 	var heads []kv.Value
-	// A backup calls Heads often, and should outlast a short failover. The failures count for the control shard.
+	// A backup calls Heads often, and should outlast a short failover. It borrows the control shard's retry state.
 	err := s.shards[kv.Control].retry(ctx, func(ctx context.Context, _ endpoint) (err error) {
 		heads, err = s.checkedHeads(ctx)
 		return err
@@ -59,7 +61,7 @@ func (s *Store) checkedHeads(ctx context.Context) ([]kv.Value, error) {
 	return heads, nil
 }
 
-// readRows returns the head or the tail of every shard.
+// readRows returns the row with the given key, headKey or tailKey, from every shard.
 func (s *Store) readRows(ctx context.Context, key string) ([]kv.Value, error) {
 	heads := make([]kv.Value, len(s.shards))
 	var n int

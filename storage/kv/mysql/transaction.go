@@ -13,8 +13,10 @@ import (
 
 // The first byte of the column k is the class of a row.
 const (
-	headKey    = "\x00" // rev is the index of the last commit; v is Store.identity with keysMark and leaseMark
-	fenceClass = "\x01" // followed by a random byte, so that concurrent readers seldom wait for each other
+	// The shard's head row: rev is the last commit index; v is Store.identity with keysMark and leaseMark.
+	headKey = "\x00"
+	// Rows that readers update to prove the server is primary; a random second byte spreads contention.
+	fenceClass = "\x01"
 	eventClass = "\x02" // see eventKey
 	dataClass  = "\x03" // followed by the caller's key
 	dataEnd    = "\x04"
@@ -146,7 +148,8 @@ func (tx *transaction) query(ctx context.Context, maxValue int, condition string
 	return found, rows.Err()
 }
 
-// read returns the values of those keys that exist. Each statement also reads and checks the head and the tail.
+// read returns the values of those keys that exist. Each statement also reads and checks the shard's head row and its
+// tail (see tailKey).
 func (tx *transaction) read(ctx context.Context, keys ...string) (map[string]kv.Value, error) {
 	values := make(map[string]kv.Value, len(keys))
 	chunks := slices.Collect(slices.Chunk(keys, statementRows))

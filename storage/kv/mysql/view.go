@@ -44,7 +44,7 @@ type view struct {
 
 	mu     sync.Mutex
 	tx     *transaction
-	err    error // has ended the transaction
+	err    error // the error that ended the transaction
 	closed bool
 }
 
@@ -83,7 +83,8 @@ func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
 	return it
 }
 
-// Close confirms the reads of the view. Further calls return the same result.
+// Close commits the view's transaction, which confirms that its reads came from the current primary. Further calls
+// return the same result.
 func (v *view) Close() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -98,7 +99,7 @@ func (v *view) Close() error {
 	return v.err
 }
 
-// iterator reads a range page by page. All its keys have their class.
+// iterator reads a range page by page. Its internal keys include the row class byte.
 type iterator struct {
 	view         *view
 	lower, upper string

@@ -34,7 +34,8 @@ func (s *Store) Watch(ctx context.Context, n kv.Shard, from kv.Index) (kv.Watche
 	return w, nil
 }
 
-// lease starts or extends the log of the shard, and reports whether the log has the events after from.
+// lease turns on the shard's event log for another leaseDuration, and reports whether the log has the events after
+// from.
 func (sh *shard) lease(ctx context.Context, from kv.Index) (available bool, err error) {
 	err = sh.transact(ctx, writing, func(ctx context.Context, tx *transaction) error {
 		values, err := tx.read(ctx, eventKey(from+1, 0))
@@ -58,8 +59,8 @@ type watcher struct {
 	done   chan struct{}
 
 	next  kv.Index
-	part  uint32 // part of the event next
-	data  []byte // the parts before
+	part  uint32 // next row to read of event w.next; a large event spans several rows
+	data  []byte // the parts of that event read so far
 	ahead []row
 }
 

@@ -1,4 +1,4 @@
 package remote
 
-// Server returns the id of the node that gets the calls now; "" if there is none.
+// Server returns the ID of the storage node that this store currently sends its calls to, or "" if there is none.
 func (st *Store) Server() string { return st.servers.current() }

@@ -10,7 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Guard decides what restricted nodes may read and write. Its errors go to the calling node.
+// Guard decides what restricted nodes (compute-only nodes without the master key) may read and write. Its errors are
+// returned to the calling node.
 type Guard interface {
 	// Commit returns nil if a node may commit a batch. A *kv.ConditionError means that the batch is out of date.
 	Commit(ctx context.Context, node string, s kv.Shard, b *kv.Batch) error

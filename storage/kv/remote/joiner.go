@@ -13,10 +13,11 @@ import (
 )
 
 const (
-	// heartbeatDelay is how long a heartbeat waits for others, and commitDelay how long any other batch does.
+	// heartbeatDelay is how long a heartbeat waits to be merged with others. commitDelay is the same for all other
+	// batches.
 	heartbeatDelay, commitDelay = 25 * time.Millisecond, 2 * time.Millisecond
-	// heartbeatsLen bounds the bytes of joint heartbeats, so that a full store still accepts them. jointLen bounds
-	// those of other batches.
+	// heartbeatsLen limits the size of a merged heartbeat batch, so that a full store still accepts it. jointLen is the
+	// limit for other merged batches.
 	heartbeatsLen, jointLen = 16 << 10, 256 << 10
 )
 
@@ -26,9 +27,10 @@ func isHeartbeat(b *kv.Batch, prefix string) bool {
 	})
 }
 
-// joiner commits concurrent batches together. It joins only batches whose order does not matter, so the joint commit
-// has the same effect as the single ones in a row. No caller gets its result before that commit is durable. The batches
-// that arrive during one round form the next, so the slower the store is, the fewer commits it gets.
+// joiner implements group commit: it merges concurrent batches into one. It joins only batches whose order does not
+// matter, so the joint commit has the same effect as committing them one by one. No caller gets its result before that
+// commit is durable. The batches that arrive during one round form the next, so the slower the store is, the fewer
+// commits it gets.
 type joiner struct {
 	commit func(*kv.Batch, kv.Reserve) (kv.Result, error)
 	delay  time.Duration // before each round
@@ -39,6 +41,7 @@ type joiner struct {
 	running bool
 }
 
+// member is one caller's batch in a group commit.
 type member struct {
 	*kv.Batch
 	reserve kv.Reserve
@@ -158,7 +161,8 @@ func join(group []*member) *kv.Batch {
 	return new(kv.BatchOf(joint.Conds, joint.Ops))
 }
 
-// commitGroup finishes its members. If one of them makes the joint commit fail, each is committed by itself.
+// commitGroup commits the members as one batch and delivers their results. If one of them makes the joint commit fail,
+// each is committed by itself.
 func (j *joiner) commitGroup(group []*member) {
 	reserve := kv.ReserveAll
 	for _, m := range group {

@@ -9,11 +9,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// method is the method of all calls by which a compute-only node uses the store.
+// method is the peer RPC method for all metadata store calls from a compute-only node.
 const method peer.Method = 12
 
-// A request is one of these numbers, the shard, and the fields of the operation. A response is a status, and then its
-// fields or the text of the error.
+// Opcodes, each described as arguments -> results. A request is an opcode, the shard, and the fields of the operation.
+// A response is a status, and then its fields or the text of the error.
 const (
 	opCommit = 1 // kv.Reserve, batch -> index; or 0 and the condition that failed
 	opGet    = 2 // keys -> revision and data of the first; then a status and these fields for some more
@@ -23,12 +23,12 @@ const (
 	opScan   = 5 // see scan
 	opEvents = 6 // index, milliseconds to wait -> news (see appendNews), events
 
-	// See share.Router.
-	opResume = 7 // index, sums -> delta (see sendDelta), news
+	// Operations on a node's share, its partial copy of the control shard. See share.Router.
+	opResume = 7 // index, row hashes -> delta (see sendDelta), news
 	opDelta  = 8 // token, milliseconds to wait -> delta, news
 	opSync   = 9 // token, perhaps the hash of the last news -> index, whether the share is unchanged, news
 
-	// Each has one frame in either direction.
+	// Operations for a multiplexed connection, with one request frame and one response frame.
 	opSingle = 10 // opResume or opDelta, the hash of the last news, its fields -> its response, or kv.ErrTooLarge
 	opOpen   = 11 // -> index, id of a view
 	opRead   = 12 // id, a frame of opView -> its response
@@ -157,7 +157,7 @@ type scan struct {
 	kv.ScanOptions
 	from     []byte // the page has the keys from this one on, or those before it; if empty, it begins at a bound
 	backward bool
-	rows     uint64 // at most
+	rows     uint64 // maximum number of rows
 }
 
 func (s scan) encode() peer.Message {

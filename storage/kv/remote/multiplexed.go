@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// A server may have thousands of nodes with shares. Each of those makes all its calls on one connection, except those
-// that are too large for that.
+// A server may have thousands of clients that each follow a kv.Share. Each client multiplexes its calls over one
+// connection, except for calls larger than maxMultiplexedLen.
 const (
 	maxMultiplexedLen = 2 << 20
 	// maxViews is how many views a server holds for one node, and viewTimeout how long it holds one that is not read.
@@ -27,7 +27,7 @@ func (st *Store) call(ctx context.Context, server string, request []byte) ([]byt
 	return st.cfg.Node.CallMultiplexed(ctx, server, method, request)
 }
 
-// heldViews are the views of opOpen.
+// heldViews holds the views that clients have opened with opOpen, by node and view ID.
 type heldViews struct {
 	mu     sync.Mutex
 	byNode map[string]map[uint64]*heldView
@@ -40,6 +40,8 @@ type heldView struct {
 	close   func()
 }
 
+// openView serves opOpen. It registers a view under a random ID for later opRead calls. The view is closed after
+// viewTimeout without a read, or after maxViewAge.
 func (sv *server) openView(ctx context.Context, c *peer.Conn, s kv.Shard) (peer.Message, error) {
 	opening, cancel := context.WithTimeout(ctx, sv.Timeout)
 	defer cancel()
@@ -78,6 +80,7 @@ func (sv *server) openView(ctx context.Context, c *peer.Conn, s kv.Shard) (peer.
 
 var errNoView = errors.New("the view has ended")
 
+// readHeldView serves opRead. A request with nothing after the view ID closes the view.
 func (sv *server) readHeldView(c *peer.Conn, d *peer.Decoder) (peer.Message, error) {
 	sv.views.mu.Lock()
 	held := sv.views.byNode[c.NodeID()][d.Uint()]

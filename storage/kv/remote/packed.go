@@ -27,7 +27,8 @@ type eventID struct {
 	index kv.Index
 }
 
-// append appends an event. A compressed one has 0 in place of its index, and then what appendEvent writes, in S2.
+// append appends an event to m, compressed if it is large. A compressed event is a 0 in place of the index, followed by
+// appendEvent's output compressed with S2.
 func (p *packer) append(m peer.Message, s kv.Shard, e kv.Event) peer.Message {
 	if len(e.Puts)+len(e.Deletes) < 2 {
 		return appendEvent(m, e)

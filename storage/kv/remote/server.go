@@ -19,8 +19,9 @@ import (
 
 // ServerConfig configures a server.
 type ServerConfig struct {
-	Timeout    time.Duration // if a read waits longer for a majority, its caller tries another server
-	Protected  []string      // prefixes of the control shard rows that restricted nodes cannot write
+	Timeout time.Duration // if a read waits longer for a majority, its caller tries another server
+	// Key prefixes in the control shard that restricted nodes (those without the master key) cannot write.
+	Protected  []string
 	Heartbeats string        // prefix of the rows of that shard which all nodes rewrite periodically; may be empty
 	Router     *share.Router // for nodes that call Store.FollowShare; may be nil
 	Guard      Guard         // may be nil
@@ -29,7 +30,8 @@ type ServerConfig struct {
 // Committer commits a valid batch to the control shard.
 type Committer func(context.Context, *kv.Batch) (kv.Result, error)
 
-// Serve lets other nodes use a replica. It returns a Committer that joins its batches with those of restricted nodes.
+// Serve lets other nodes use a replica. It returns a Committer that merges its batches into the group commits of
+// restricted nodes.
 func Serve(node *peer.Node, store *replicated.Store, cfg ServerConfig) Committer {
 	sv := &server{ServerConfig: cfg, node: node, store: store, packer: packer{kept: map[eventID][]byte{}}}
 	sv.views.byNode = map[string]map[uint64]*heldView{}
@@ -49,12 +51,12 @@ type server struct {
 	store      *replicated.Store
 	packer     packer
 	heartbeats *joiner
-	reports    *joiner // the other batches of restricted nodes
+	reports    *joiner // merges the non-heartbeat batches of restricted nodes
 	views      heldViews
 	silent     atomic.Pointer[silentNodes]
 }
 
-// silentNodes are the ids of the nodes that did not respond at some time, separated by spaces.
+// silentNodes is a cached, space-separated list of unreachable node IDs, with its hash and the time it was computed.
 type silentNodes struct {
 	ids []byte
 	sum uint64
@@ -63,11 +65,11 @@ type silentNodes struct {
 
 const sameNews = "="
 
-// appendNews appends the leader of the control shard, and the nodes that do not respond. If the caller has sent the
-// hash of those, it gets sameNews instead.
+// appendNews appends the cluster status that is piggybacked on responses: the control shard's leader and the
+// unreachable nodes. If known equals the hash of that node list, sameNews is sent in its place.
 func (sv *server) appendNews(m peer.Message, known uint64) peer.Message {
 	silent := sv.silent.Load()
-	if silent == nil || time.Since(silent.at) > gather { // Down looks at every node
+	if silent == nil || time.Since(silent.at) > gather { // cached, because Down scans every node
 		ids := []byte(strings.Join(slices.Sorted(slices.Values(sv.node.Down())), " "))
 		silent = &silentNodes{ids, xxh3.Hash(ids), time.Now()}
 		sv.silent.Store(silent)
@@ -79,7 +81,7 @@ func (sv *server) appendNews(m peer.Message, known uint64) peer.Message {
 	return m.Bytes(silent.ids)
 }
 
-// serve returns an error only if it has changed nothing.
+// serve dispatches a request by opcode. It returns an error only if it has changed nothing.
 func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
 	d := &peer.Decoder{Rest: request}
 	op, shard := d.Uint(), d.Uint()
@@ -126,7 +128,7 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 	return nil, errors.Join(fmt.Errorf("unknown record operation %d", op), d.Err)
 }
 
-// unable turns the errors that are about this node into errTryAnother.
+// unable wraps errors that are specific to this server in errTryAnother, so that the client fails over.
 func unable(err error) error {
 	for _, e := range []error{
 		kv.ErrUnavailable, kv.ErrClosed, kv.ErrFailed, context.Canceled, context.DeadlineExceeded,
@@ -161,12 +163,12 @@ func (sv *server) commit(ctx context.Context, c *peer.Conn, s kv.Shard, b *kv.Ba
 	if failed, ok := errors.AsType[*kv.ConditionError](err); ok {
 		return success().Uint(0, uint64(failed.Cond)), nil
 	}
-	// ErrUnknownOutcome has the first status, whatever its cause
+	// ErrUnknownOutcome comes first in statuses, so it takes precedence over errTryAnother.
 	return success().Uint(uint64(res.Index), 0), unable(err)
 }
 
-// events returns the events after an index, and waits for the first one. Without a time to wait it only checks the
-// index.
+// events returns the events after an index, and waits for the first one. If wait is 0, it only checks that the index
+// can be watched.
 func (sv *server) events(
 	ctx context.Context, c *peer.Conn, s kv.Shard, after kv.Index, wait time.Duration, pack bool,
 ) (peer.Message, error) {
@@ -194,7 +196,7 @@ func (sv *server) events(
 	if size > 0 {
 		err = nil
 	} else if errors.Is(err, context.DeadlineExceeded) {
-		err = sv.catchUp(ctx, s) // a node that is cut off sees no events either
+		err = sv.catchUp(ctx, s) // make sure that the silence is not due to a network partition
 	} else {
 		err = unable(err)
 	}

@@ -34,7 +34,7 @@ func (s *servers) set(ids []string) {
 	}
 }
 
-// current returns "" if there is no server.
+// current returns the ID of the chosen server, or "" if there is none.
 func (s *servers) current() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,7 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// follower keeps the copy of this node's share up to date. It implements kv.Share.
+// follower keeps the copy of this node's share (the control shard rows that concern it) up to date by long-polling a
+// server for deltas. It implements kv.Share.
 type follower struct {
 	share.Rules
 	st      *Store
@@ -24,15 +25,16 @@ type follower struct {
 	stopped chan struct{}
 	commits joiner
 
-	syncing chan struct{} // holds a value during a call of sync
-	begun   atomic.Uint64 // counts those calls
-	// The last call that ended by itself, and its error. Guarded by syncing.
+	syncing chan struct{} // semaphore that serializes sync
+	begun   atomic.Uint64 // number of sync calls started
+	// The number and the error of the last sync call that was not canceled. Guarded by syncing.
 	ended   uint64
 	failure error
 
-	mu             sync.Mutex
-	floor          kv.Index           // the last commit that this node has seen
-	due, succeeded uint64             // calls of sync: the first after saw(0), and the last good one
+	mu    sync.Mutex
+	floor kv.Index // the last commit that this node has seen
+	// Sync call numbers: the one that stale reads require (see saw), and the last to succeed.
+	due, succeeded uint64
 	listings       []listing          // listings that wait for their rows
 	interrupt      context.CancelFunc // ends the wait for a delta
 }
@@ -63,7 +65,7 @@ func (st *Store) Share() kv.Share {
 	return nil
 }
 
-// follower returns nil unless this node follows only its share of a shard.
+// follower returns the share follower if s is the control shard and FollowShare was called, and otherwise nil.
 func (st *Store) follower(s kv.Shard) *follower {
 	if s != kv.Control {
 		return nil
@@ -71,7 +73,7 @@ func (st *Store) follower(s kv.Shard) *follower {
 	return st.share.Load()
 }
 
-// fetchNow indicates that somebody waits for the next delta.
+// fetchNow makes run fetch the next delta without its usual pause.
 func (f *follower) fetchNow() {
 	select {
 	case f.awaited <- struct{}{}:
@@ -104,7 +106,8 @@ func (f *follower) run() {
 	}
 }
 
-// advance applies one delta.
+// advance fetches and applies one delta. It continues the server session if it has a valid token. Otherwise, or if a
+// List is waiting, it resynchronizes by sending the hashes of its rows.
 func (f *follower) advance(ctx context.Context, interrupt context.CancelFunc, server string) error {
 	var wanted listing
 	f.mu.Lock()
@@ -118,7 +121,7 @@ func (f *follower) advance(ctx context.Context, interrupt context.CancelFunc, se
 		if err == nil {
 			f.copy.Apply(delta)
 		}
-		if !errors.Is(err, kv.ErrCompacted) { // a failed call may have used up the token; the next one tells
+		if !errors.Is(err, kv.ErrCompacted) { // a failed call may have consumed the token; the next call will find out
 			return err
 		}
 	}
@@ -179,7 +182,7 @@ func (f *follower) Index() kv.Index {
 	return index
 }
 
-// Sync lets concurrent callers share a call. A call that has begun after a caller is current for that caller too.
+// Sync implements kv.Share. Concurrent callers share an RPC, provided that it started after they called Sync.
 func (f *follower) Sync(ctx context.Context) (kv.Index, error) {
 	if kv.StaleAllowed(ctx) && f.readable() {
 		return f.Index(), nil
@@ -207,6 +210,7 @@ func (f *follower) Sync(ctx context.Context) (kv.Index, error) {
 	return f.Index(), f.failure
 }
 
+// sync asks a server for the current commit index, and waits until the copy has reached it.
 func (f *follower) sync(ctx context.Context) error {
 	var target kv.Index
 	timeout := time.NewTimer(f.st.cfg.Timeout)
@@ -299,7 +303,7 @@ func (sv *server) serveShare(ctx context.Context, c *peer.Conn, op uint64, d *pe
 		waiting, cancel := context.WithTimeout(ctx, min(time.Duration(d.Uint())*time.Millisecond, time.Minute))
 		defer cancel()
 		if !sv.Router.Wait(waiting, node, token) {
-			err = sv.catchUp(ctx, kv.Control) // a node that is cut off sees no changes either
+			err = sv.catchUp(ctx, kv.Control) // make sure that the silence is not due to a network partition
 		}
 		if err == nil {
 			delta, err = sv.Router.Next(ctx, node, token)
@@ -309,7 +313,8 @@ func (sv *server) serveShare(ctx context.Context, c *peer.Conn, op uint64, d *pe
 		}
 	case opResume:
 		after, sums := kv.Index(d.Uint()), []uint64(nil)
-		// A hash takes more than nine bytes on average. Short numbers would take far more memory than their request.
+		// Limit the count. A real hash encodes to more than nine bytes on average, whereas a request full of small
+		// varints would decode to far more memory than its own size.
 		for most := 64 + len(d.Rest)/8; len(d.Rest) > 0 && d.Err == nil; {
 			if sums = append(sums, d.Uint()); len(sums) > most {
 				return nil, peer.ErrMalformed

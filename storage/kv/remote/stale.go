@@ -12,10 +12,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Reads under kv.AllowStale come from the copy of the share. They never return older data than what this node has seen:
-// each commit and each read from a server records how new the copy must be before it is read again.
+// Reads under kv.AllowStale come from the node's local copy of its control shard rows (see kv.Share). They never return
+// older data than what this node has seen: each commit and each read from a server records how new the copy must be
+// before it is read again.
 
-// saw records that this node has seen the commit index. 0 means any commit so far.
+// saw records that this node has seen the commit with the given index, so later stale reads must include it. An index
+// of 0 stands for all commits so far, and forces a sync.
 func (f *follower) saw(index kv.Index) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -43,8 +45,8 @@ func (f *follower) commit(b *kv.Batch, reserve kv.Reserve) (kv.Result, error) {
 	return result, err
 }
 
-// committed records a commit. If the commit has changed the share, committed waits for the delta that is bound to
-// follow, which spares the next read a call.
+// committed records a commit. If the commit has changed the share (echoes is true), committed waits for the delta that
+// is bound to follow, which spares the next read a call.
 func (f *follower) committed(commit kv.Index, echoes bool) {
 	defer f.saw(commit)
 	for late := time.After(maxEcho); echoes; {

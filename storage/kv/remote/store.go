@@ -15,7 +15,7 @@
 //
 // # Dependencies
 //
-// The package does not know which nodes have replicas until [Store.SetServers] says so.
+// The caller supplies the list of nodes with replicas through [Store.SetServers].
 package remote
 
 import (
@@ -82,7 +82,7 @@ func Open(cfg Config) *Store {
 	return st
 }
 
-// SetServers describes which nodes have replicas.
+// SetServers sets the IDs of the nodes that have replicas.
 func (st *Store) SetServers(ids []string) { st.servers.set(ids) }
 
 // Silent reports whether a node was unreachable for the server when the server last sent events.
@@ -90,7 +90,8 @@ func (st *Store) Silent(id string) bool {
 	return slices.Contains(strings.Fields(string(st.silent.Load().ids)), id)
 }
 
-// readNews reads the output of appendNews.
+// readNews decodes the cluster status piggybacked on a response (see appendNews), and updates the preferred server and
+// the list of unreachable nodes.
 func (st *Store) readNews(d *peer.Decoder) {
 	st.servers.prefer(string(d.Bytes()))
 	if ids := d.Bytes(); string(ids) != sameNews {
@@ -170,7 +171,7 @@ func (st *Store) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 			return fmt.Errorf("%w: shard %d: %w", kv.ErrUnknownOutcome, s, err)
 		}
 		d, err := decodeResponse(response, err)
-		if errors.Is(err, kv.ErrNoSpace) && !full[server] { // a server judges by its own disk
+		if errors.Is(err, kv.ErrNoSpace) && !full[server] { // only this server's disk may be full, so try the others
 			full[server] = true
 			return fmt.Errorf("%w: %v", errTryAnother, err)
 		} else if err != nil {

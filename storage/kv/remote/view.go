@@ -15,14 +15,15 @@ import (
 // An iterator fetches few rows at first, and more as it continues.
 const firstRows, mostRows = 16, 4096
 
-// view is a snapshot on a server. It has either an id there, or a connection of its own.
+// view is a snapshot on a server. It is accessed either by ID over the multiplexed connection, or over a dedicated
+// connection.
 type view struct {
 	st      *Store
 	index   kv.Index
 	server  string
 	id      uint64
 	cancel  context.CancelFunc // closes conn
-	release func()             // frees its slot
+	release func()             // frees the view's concurrency slot; see pace
 
 	mu   sync.Mutex
 	conn *peer.Conn
@@ -142,7 +143,8 @@ func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
 	return &iterator{v: v, bounds: kv.ScanOptions{Lower: bytes.Clone(o.Lower), Upper: bytes.Clone(o.Upper)}, at: -1}
 }
 
-// Close returns the error of a read that has lost the server, in case the caller mistook that error for a missing key.
+// Close releases the view. It returns the error of a read that has lost the server, in case the caller mistook that
+// error for a missing key.
 func (v *view) Close() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()

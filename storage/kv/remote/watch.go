@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// gather is the time between two calls for events. So a busy shard costs its server few calls, whatever its rate.
+	// gather is the minimum interval between polls for events. It bounds the calls that a busy shard causes, whatever
+	// its commit rate.
 	gather = 50 * time.Millisecond
 	// keptResponses is the number of responses that a feed keeps for watchers that are slower than others.
 	keptResponses = 16
@@ -37,6 +38,7 @@ func newFeed(st *Store, s kv.Shard) *feed {
 	}
 }
 
+// expect records that a caller is waiting for the events up to index, which ends the pause between polls.
 func (f *feed) expect(index kv.Index) {
 	for have := f.expected.Load(); have < uint64(index) && !f.expected.CompareAndSwap(have, uint64(index)); {
 		have = f.expected.Load()
@@ -47,7 +49,7 @@ func (f *feed) expect(index kv.Index) {
 	}
 }
 
-// call returns the events after an index that come within a time.
+// call long-polls a server for the events after the given index, for up to wait.
 func (f *feed) call(ctx context.Context, after kv.Index, wait time.Duration) (events []kv.Event, err error) {
 	m := request(opEvents, f.shard).Uint(uint64(after), uint64(wait.Milliseconds())).Bool(true)
 	err = f.st.retry(ctx, f.shard, func(ctx context.Context, server string) error {
@@ -167,7 +169,7 @@ type watcher struct {
 	close   func()
 }
 
-// Next keeps waiting while no server is reachable, as the watcher of a replica does.
+// Next returns the next event. It keeps waiting while no server is reachable, as the watcher of a replica does.
 func (w *watcher) Next(ctx context.Context) (e kv.Event, err error) {
 	if len(w.pending) == 0 {
 		waiting, cancel := context.WithCancel(ctx)

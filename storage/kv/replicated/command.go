@@ -25,7 +25,7 @@ const (
 // minPacked is the size of the smallest command that is compressed.
 const minPacked = 8 << 10
 
-// proposalID is chosen at random.
+// proposalID is a random ID that matches an applied log entry to the commit waiting for it.
 type proposalID [2]uint64
 
 // command is the content of a log entry.
@@ -78,8 +78,8 @@ func (g *group) pack(data []byte) (packed []byte, done func()) {
 	return packed, func() { p.plain.Delete(&packed[0]) }
 }
 
-// unpacked spares the leader the work of decompressing an entry that it has just compressed. Other entries are returned
-// unchanged.
+// unpacked returns e with its cached uncompressed data if this node has just compressed it, which saves the leader a
+// decompression. Other entries are returned unchanged.
 func (p *packer) unpacked(e *raft.Log) *raft.Log {
 	if len(e.Data) > 0 && e.Data[0] == commandPacked {
 		if data, ok := p.plain.Load(&e.Data[0]); ok {

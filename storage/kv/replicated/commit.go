@@ -65,7 +65,8 @@ func (g *group) commit(ctx context.Context, c command) (kv.Result, error) {
 	}
 }
 
-// propose makes one attempt. After errNotLeader the batch is not applied and never will be.
+// propose makes one attempt to commit c through the current leader. After errNotLeader the batch is not applied and
+// never will be.
 func (g *group) propose(ctx context.Context, c command) outcome {
 	c.term = g.raft.CurrentTerm()
 	leader := g.leader()
@@ -95,7 +96,7 @@ func (g *group) propose(ctx context.Context, c command) outcome {
 	}
 }
 
-// register returns false if the term of p is over, or a snapshot is arriving.
+// register adds p to the pending proposals. It returns false if the term of p is over, or a snapshot is arriving.
 func (g *group) register(id proposalID, p *proposal) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -159,7 +160,7 @@ func (g *group) append(ctx context.Context, term uint64, data []byte) error {
 	}
 	data, done := g.pack(data)
 	defer done()
-	// no lease may be granted while the entry can be committed, even if the caller has left
+	// No read lease may be granted while the entry can still commit, even if the caller has stopped waiting.
 	err := g.await(ctx, func() error {
 		l.beginWrite()
 		defer l.endWrite()

@@ -56,8 +56,8 @@ func (g *group) checkLeader() {
 	}
 }
 
-// observe cancels the pending request for a read point when the leader changes. It is a raft.FilterFn that filters out
-// every observation.
+// observe cancels the pending request for the leader's commit index (see readPoint) when the leader changes. It is a
+// raft.FilterFn that filters out every observation.
 func (g *group) observe(o *raft.Observation) bool {
 	if _, changed := o.Data.(raft.LeaderObservation); changed {
 		if cancel := g.reading.cancel.Load(); cancel != nil {
@@ -77,8 +77,8 @@ type campaign struct {
 }
 
 // giveWay waits so that the candidate that has just got this node's pre-vote can finish its election. It does not wait
-// if that is the given candidate. It reports whether the term is still the same. The caller holds campaign.mu, which is
-// unlocked during the wait.
+// if that pre-vote went to the candidate passed in. It reports whether the term is still the same. The caller holds
+// campaign.mu, which is unlocked during the wait.
 func (g *group) giveWay(candidate string) bool {
 	c, term := &g.campaign, g.raft.CurrentTerm()
 	if wait := g.st.cfg.Election/2 - time.Since(c.granted); wait > 0 && c.favored != candidate {
@@ -89,7 +89,8 @@ func (g *group) giveWay(candidate string) bool {
 	return g.raft.CurrentTerm() == term
 }
 
-// announce is called before this node asks for a pre-vote.
+// announce records this node's own pre-vote request before it is sent, after yielding to any candidate that it has just
+// supported.
 func (g *group) announce(req *raft.RequestPreVoteRequest) {
 	c := &g.campaign
 	c.mu.Lock()

@@ -32,7 +32,7 @@ type group struct {
 	inbox   chan raft.RPC
 	futures atomic.Int64 // number of Raft futures that are being waited for
 
-	applied  atomic.Uint64 // position of the state
+	applied  atomic.Uint64 // log index of the last entry applied to the state
 	moved    signal        // fires when applied advances
 	appended signal        // fires when entries from a leader were appended
 	applying stopwatch
@@ -45,7 +45,7 @@ type group struct {
 	importing contextMutex
 	received  received
 	digest    atomic.Pointer[digest]
-	outdated  atomic.Bool               // see witness.go
+	outdated  atomic.Bool               // the replica may have been restored from an older copy; see witness.go
 	owed      atomic.Uint64             // while outdated: the position that another node saw this node apply
 	resumes   atomic.Pointer[time.Time] // see Pause
 
@@ -116,7 +116,7 @@ func (g *group) run() {
 	}
 }
 
-// leads reports whether this node is the leader of a term that it has seen before the call.
+// leads reports whether this node is the leader in the given term, which the caller must have observed before the call.
 func (g *group) leads(term uint64) bool {
 	return g.raft.State() == raft.Leader && g.raft.CurrentTerm() == term && g.st.Err() == nil
 }

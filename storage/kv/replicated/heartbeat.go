@@ -33,8 +33,8 @@ type heartbeatBatch struct {
 	err       error
 }
 
-// heartbeat sends a heartbeat with the next beat. If the heartbeat is not taken, the other node has another term or
-// has refused the call, and must be sent a separate message.
+// heartbeat sends a heartbeat with the next beat. If the heartbeat is not accepted (taken is false), the other node has
+// another term or has refused the call, and must be sent a separate message.
 func (g *group) heartbeat(to string, term uint64) (taken bool, err error) {
 	all := &g.st.heartbeats
 	all.mu.Lock()

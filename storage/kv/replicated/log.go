@@ -24,7 +24,7 @@ const (
 
 	pieceLen = 4 << 20
 
-	// The last entries are kept in memory, unless they are large.
+	// Cache limits: the most recent entries are kept in memory, unless they are large.
 	cachedEntries = 64
 	cachedLen     = 24 << 10
 )
@@ -160,7 +160,7 @@ func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	b, buf := new(kv.Batch), l.st.encoding()
 	for _, e := range entries {
 		if len(*buf) > messageLen {
-			*buf = nil // growing it would copy much
+			*buf = nil // start a new buffer, because growing this one would copy a lot
 		}
 		start := len(*buf)
 		*buf = appendEntry(*buf, e)
@@ -241,8 +241,8 @@ func (l *logStore) GetUint64(key []byte) (uint64, error) {
 	return uint64(n), err
 }
 
-// Set writes the term and the candidate of a vote together. A crash between the two would give the vote of the new term
-// to the candidate of an old one.
+// Set implements raft.StableStore. It writes the term and the candidate of a vote together. A crash between the two
+// would give the vote of the new term to the candidate of an old one.
 func (l *logStore) Set(key, value []byte) error {
 	if string(key) == keyVoteTerm {
 		l.voteTerm = slices.Clone(value)

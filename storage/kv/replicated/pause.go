@@ -28,6 +28,8 @@ func (st *Store) Pause(ctx context.Context, f func() error) error {
 	return fmt.Errorf("%w: the leaders do not pause their commits", kv.ErrUnavailable)
 }
 
+// tryPause pauses the leaders, waits for the commit indexes to stop changing, and calls f. It reports whether they were
+// still unchanged afterwards.
 func (st *Store) tryPause(ctx context.Context, f func() error) (still bool, err error) {
 	if _, err := st.indexes(ctx); err != nil { // catch up first, so that commits do not wait for a lagging node
 		return false, err

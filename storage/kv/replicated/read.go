@@ -10,7 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// readPoint is a leader's statement that the entry at a position is committed, and belongs to the leader's term.
+// readPoint is the result of a Raft ReadIndex request: a leader's statement that the entry at a position is committed,
+// and belongs to the leader's term.
 type readPoint struct {
 	leader         string
 	term, position uint64
@@ -55,6 +56,8 @@ func (g *group) current() bool {
 	return g.reading.leased(p) && p.position <= g.applied.Load()
 }
 
+// catchUp waits until the local replica has applied every commit from before the call, which makes a following read
+// linearizable.
 func (g *group) catchUp(ctx context.Context) error {
 	if g.current() {
 		return nil
@@ -165,7 +168,8 @@ func (g *group) leaderPoint(ctx context.Context, follower string) (p readPoint, 
 	return l.point(follower)
 }
 
-// point is leaderPoint for a term that is confirmed.
+// point returns the commit index as a read point, and grants follower a read lease if possible. The caller must have
+// confirmed its leadership.
 func (l *leadership) point(follower string) (p readPoint, lease time.Duration, err error) {
 	if follower != "" {
 		lease = l.grant(follower) // first, so that no write can come between the position and the lease
@@ -199,7 +203,8 @@ func (g *group) followCommits() {
 	}
 }
 
-// learn records a commit. The Raft library would tell this follower only with the next entry, or after Config.Election.
+// learn records a commit index reported by the leader, and passes it to Raft. The Raft library would tell this follower
+// only with the next entry, or after Config.Election.
 func (g *group) learn(p *readPoint) {
 	for {
 		old := g.committed.Load()

@@ -21,12 +21,14 @@ import (
 // one, and calls Refill before Open. So to Raft the node is only unreachable for a while, and no code of a running node
 // has to cope with a hole in its state.
 //
-// The state holds no promise of Raft: votes and acknowledged entries are in the log. A state has only committed
-// entries, so a shard may come from any node, with or without a leader, if it reaches the beginning of this node's log.
+// Raft's safety does not depend on the state store: votes and acknowledged entries are in the log. The state contains
+// only committed entries. So a shard may be copied from any node, with or without a leader, provided that the copy
+// reaches the beginning of this node's log.
 //
-// The log does hold promises, and a node that has lost its log keeps them in two ways:
+// Safety does depend on the log. A node that has lost its log compensates in two ways:
 //
-//   - It has forgotten entries that it acknowledged. So it is outdated (witness.go) until a leader has filled its log.
+//   - It has forgotten entries that it acknowledged. So it is marked outdated, which restricts its vote (see
+//     witness.go), until a leader has filled its log.
 //   - It has forgotten its votes, and could vote twice in a term or follow a leader that it has helped to replace. So
 //     it first asks enough voters for their terms that it hears a member of every majority to which it may have
 //     belonged. It begins in the latest of those terms, with its vote already spent.
@@ -83,8 +85,8 @@ type refill struct {
 
 // Refill prepares the stores of a node for Open, after one or both were replaced by empty stores. others are the ids of
 // the other nodes, which cfg.Node must know. Refill waits for those nodes until ctx is done: for one node that has a
-// shard intact, and after the loss of the log for all voters but one of five. If Refill is interrupted, it must be
-// repeated, and keeps the shards that it has.
+// shard intact, and after the loss of the log for the other voters, of which one may be missing in a group of five. If
+// Refill is interrupted, it must be repeated, and keeps the shards that it has.
 func Refill(ctx context.Context, cfg Config, d Damage, others []string) error {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -168,9 +170,9 @@ func (r *refill) reachSnapshot(ctx context.Context, l *logStore) error {
 	return r.cfg.State.Sync()
 }
 
-// fetch gets a shard from another node, unless the state has reached a position.
+// fetch gets shard s from another node, unless the local state has already reached the log position least.
 func (r *refill) fetch(ctx context.Context, s kv.Shard, least uint64) (failures error) {
-	least = max(least, 1) // a new log asks for nothing, but every shard of a cluster has a position; see Found
+	least = max(least, 1) // a new log passes 0, but every shard of a cluster has a position above 0; see Found
 	if r.cfg.State.Position(s) >= least {
 		return nil
 	}
@@ -259,7 +261,8 @@ func (r *refill) beginLog(ctx context.Context) error {
 	return nil
 }
 
-// latestTerm returns the latest term of a shard in the reports, if the voters that are not heard are no majority.
+// latestTerm returns the latest term of a shard in the reports. It fails if the voters that did not report form a
+// majority.
 func latestTerm(reports map[string][]replicaReport, s kv.Shard) (term uint64, err error) {
 	var newest replicaReport
 	for _, all := range reports {

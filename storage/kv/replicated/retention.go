@@ -54,8 +54,8 @@ func (f *followers) observe(id string, needs positions) {
 // await keeps the entries for a node that has just returned, and may not have reported yet.
 func (f *followers) await(id string) { f.update(id, func(m *follower) { m.seen = time.Now() }) }
 
-// follower returns the log entries that a node still needs. Until the node has reported, that is what this node has
-// witnessed before it was started.
+// follower returns the log entries that a node still needs. Until the node has reported, it uses the positions that
+// this node persisted earlier (see witnessed).
 func (st *Store) follower(id string) follower {
 	return st.followers.update(id, func(m *follower) {
 		if m.seen.IsZero() {
@@ -78,7 +78,8 @@ func (st *Store) needs() (p positions) {
 
 // trimLogs removes the entries that no node needs, until the store stops. The Raft library removes none.
 func (st *Store) trimLogs() {
-	type plan struct{ first, needed, own uint64 } // the first entry: of the log, for any node, and for this node
+	// first entry in the log, first that any node needs, and first that this node needs.
+	type plan struct{ first, needed, own uint64 }
 	plans := make([]plan, len(st.groups))
 	step := max(1, st.cfg.Kept/2) // fewer entries are not worth a write
 	for peer.Sleep(st.life, peer.UntilTick(2*st.cfg.Election)) {

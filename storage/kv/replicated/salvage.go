@@ -50,7 +50,7 @@ func Salvage(ctx context.Context, state *local.Store, others, logs []*local.Stor
 // salvagedLog is the log of a shard on a stopped node.
 type salvagedLog struct {
 	*logStore
-	first uint64 // this entry may be a placeholder
+	first uint64 // index of the first entry, which may be a snapshot placeholder
 	last  *raft.Log
 }
 

@@ -72,7 +72,7 @@ func (g *group) deliver(rpc raft.RPC) (any, error) {
 	}
 	select {
 	case r := <-response:
-		// after a failure, what the response promises may not be stored
+		// If the node has failed, the vote or entries that the response acknowledges may not be stored.
 		return r.Response, errors.Join(r.Error, g.st.Err())
 	case <-g.st.life.Done():
 		return nil, g.st.Err()
@@ -87,6 +87,8 @@ func (g *group) offer(req *raft.AppendEntriesRequest) {
 	}
 }
 
+// serveJSON decodes a vote, pre-vote or TimeoutNow request into req, delivers it to the Raft library, and encodes the
+// response.
 func (g *group) serveJSON(d *peer.Decoder, req any) ([]byte, error) {
 	if err := json.Unmarshal(d.Bytes(), req); err != nil {
 		return nil, err

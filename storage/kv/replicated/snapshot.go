@@ -20,8 +20,9 @@ import (
 // A snapshot is only a record that the state is durable up to an entry. A node that needs a snapshot gets the leader's
 // current state. That state may be ahead of the record, and the node skips the entries in between.
 
-// Found bootstraps a cluster: the node id becomes the only voter of all shards, with the content of state. log must be
-// empty, and nobody may write to state meanwhile. If Found is interrupted, it can be repeated with an empty log.
+// Found bootstraps a cluster: the node with the given ID becomes the only voter of all shards, with the content of
+// state. log must be empty, and nobody may write to state meanwhile. If Found is interrupted, it can be repeated with
+// an empty log.
 //
 // The logs begin with a snapshot, so every new node gets a snapshot, which includes the rows that state had before
 // there was a log.
@@ -178,6 +179,8 @@ func sendState(c *peer.Conn, state *local.Store, s kv.Shard) error {
 	return errors.Join(c.Send(rows), c.Send(nil))
 }
 
+// serveSnapshot is the receiving end of InstallSnapshot. It imports the leader's state unless this replica is recent
+// enough, and then tells the Raft library about the snapshot.
 func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 	req := new(raft.InstallSnapshotRequest)
 	if err := json.Unmarshal(d.Bytes(), req); err != nil {

@@ -20,7 +20,7 @@
 //
 // # Dependencies
 //
-// The package does not know how nodes are admitted. [Store.SetNodes] says who they are.
+// The package does not handle node admission. The caller supplies the membership through [Store.SetNodes].
 package replicated
 
 import (

@@ -20,7 +20,7 @@ const (
 	ReplicaCatchingUp  ReplicaState = "catching up" // it is behind, or does not hear the leader
 	ReplicaDamaged     ReplicaState = "damaged"     // the node fetches its store again by itself
 	ReplicaStalled     ReplicaState = "stalled"     // the disk hangs or is full
-	ReplicaUnreachable ReplicaState = "unreachable" // or the node's store has failed
+	ReplicaUnreachable ReplicaState = "unreachable" // the node does not respond, or its store has failed
 )
 
 // maxBehind is the number of entries by which a replica may lag and still count as current. The nodes of a survey
@@ -35,7 +35,7 @@ type Replica struct {
 	Outdated bool   // see ShardStatus; the vote of the replica does not count yet
 	Behind   uint64 // entries that another replica has applied and this replica has not; 0 if it is unreachable
 
-	// Bytes of the whole shard, while the node receives it. Size is an estimate, and at least Received.
+	// Progress of an incoming shard snapshot, in bytes. Size is an estimate, and at least Received.
 	Received, Size uint64
 }
 
@@ -153,6 +153,8 @@ func (st *Store) Survey(ctx context.Context) []ShardHealth {
 	return all
 }
 
+// health combines the nodes' reports into the health of this shard. reports[i] is from ids[i], and is nil if that node
+// did not respond.
 func (g *group) health(ids []string, reports [][]replicaReport) (h ShardHealth) {
 	var newest uint64
 	leader, voters := g.leader(), g.voters()

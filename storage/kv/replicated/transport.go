@@ -12,10 +12,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Method is the method of all calls between the replicas of the store.
+// Method is the peer RPC method for all traffic between the store's replicas.
 const Method peer.Method = 4
 
-// A request is one of these numbers, the shard, and the fields of the operation.
+// Opcodes. A request consists of an opcode, the shard, and the operation's arguments.
 const (
 	opAppend     = 1
 	opVote       = 2
@@ -85,7 +85,7 @@ func (t transport) AppendEntries(
 	l := t.leadership(req.Term)
 	if !isHeartbeat(req) {
 		if !t.stalled() && t.knows(string(id), req) {
-			// a response without entries counts towards no commit
+			// Skip the RPC. This is safe, because a response without entries cannot advance the commit index.
 			*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
 			return nil
 		}
@@ -176,7 +176,7 @@ func (t transport) TimeoutNow(
 	return t.callJSON(id, opTimeoutNow, req, resp)
 }
 
-// callJSON sends one of the rare messages.
+// callJSON sends an infrequent Raft message, such as a vote request, encoded as JSON.
 func (t transport) callJSON(id raft.ServerID, op uint64, req, resp any) error {
 	text, err := json.Marshal(req)
 	if err != nil {

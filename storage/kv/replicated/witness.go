@@ -26,7 +26,7 @@ const (
 	keyOutdated = "Outdated" // exists while this node is outdated in any shard
 )
 
-// positions has a position for each shard.
+// positions holds a Raft log index for each shard.
 type positions []uint64
 
 func (p positions) append(m peer.Message) peer.Message { return m.Uint(uint64(len(p))).Uint(p...) }
@@ -103,7 +103,7 @@ func (st *Store) unmarkOutdated() {
 }
 
 // remind exchanges with another node the positions that each has seen the other apply. It returns what the other node
-// has applied, and whether that node is outdated in this shard. The fields follow those of opProgress.
+// has applied, and whether that node is outdated in this shard. The exchange is piggybacked on opProgress.
 func (g *group) remind(id string) (applied positions, outdated bool, err error) {
 	ctx, cancel := context.WithTimeout(g.st.life, 2*g.st.cfg.Election)
 	defer cancel()
@@ -197,6 +197,7 @@ func (st *Store) witness() {
 	}
 }
 
+// record persists the positions that another node has applied. Recorded positions never decrease.
 func (st *Store) record(id string, applied positions) {
 	before := st.witnessed(id)
 	for s := range min(len(before), len(applied)) {

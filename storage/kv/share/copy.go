@@ -20,7 +20,7 @@ type Delta struct {
 	Token   uint64 // for the next call of the Router; never 0
 	Changes []Change
 	Stale   []uint64 // the hashes of rows that the Copy must drop, unless Changes replaces them
-	Missed  bool     // broadcast rows may have changed that Changes lacks
+	Missed  bool     // Changes may be missing some updates to broadcast rows
 }
 
 // Change is the new state of a row.
@@ -37,11 +37,11 @@ type Kind uint8
 const (
 	Removed    Kind = iota // the row was deleted, or has left the share
 	Held                   // the row is in the share
-	Summarized             // its summary is, with the revision 0
+	Summarized             // only the row's summary (see Routes.Summary) is in the share; the revision is 0
 	Passed                 // the row is broadcast: watchers get it, and the Copy does not keep it
 )
 
-// sumOf identifies a version of a row. The function is part of the protocol between nodes.
+// sumOf returns the hash that identifies a version of a row. The function is part of the protocol between nodes.
 func sumOf(key []byte, v kv.Value) uint64 {
 	return xxh3.HashSeed(v.Data, xxh3.HashSeed(key, uint64(v.Revision)))
 }
@@ -49,17 +49,18 @@ func sumOf(key []byte, v kv.Value) uint64 {
 // A Copy keeps the events that a watcher has yet to get: the last one, and more within these limits.
 const keptEvents, keptBytes = 256, 4 << 20
 
-// Copy is the share of one node. It is safe for concurrent use, but only one goroutine may call Break and Apply.
+// Copy is a compute-only node's in-memory copy of its share: the control shard rows that concern it. It is safe for
+// concurrent use, but only one goroutine may call Break and Apply.
 type Copy struct {
 	rules Rules
 
 	mu       sync.Mutex
 	rows     *sortedRows
-	unkept   table[uint64] // the hashes of summaries and of transient rows
+	unkept   table[uint64] // hashes of the rows whose values are not kept: summaries and transient rows
 	index    kv.Index
 	token    uint64
 	moved    chan struct{} // closed and replaced by each change
-	events   []kv.Event    // all that have changed a row after floor
+	events   []kv.Event    // all non-empty events after floor
 	floor    kv.Index
 	missed   kv.Index   // commit index of the last Delta with Missed
 	bytes    int        // total size of events
@@ -76,16 +77,17 @@ func NewCopy(rules Rules) *Copy {
 	}
 }
 
-// State returns the last commit that the Copy includes, the token of its last Delta or 0 after a break, and a channel
-// that is closed when the Copy has moved on.
+// State returns the last commit that the Copy includes, the token of its last Delta or 0 after Break, and a channel
+// that is closed when the Copy advances.
 func (c *Copy) State() (_ kv.Index, token uint64, moved <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.index, c.token, c.moved
 }
 
-// Break discards the token, and returns the arguments for [Router.Resume]. Unless relist is empty, the Delta will have
-// all rows with that prefix whose values the Copy lacks, and must be passed to Relist.
+// Break starts a resynchronization. It discards the session token, and returns the arguments for [Router.Resume].
+// Unless relist is empty, the Delta will have all rows with that prefix whose values the Copy lacks, and must be passed
+// to Relist.
 func (c *Copy) Break(relist string) (after kv.Index, sums []uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,7 +96,8 @@ func (c *Copy) Break(relist string) (after kv.Index, sums []uint64) {
 	return c.index, sums
 }
 
-// eachSum calls f for all rows. Those that are to be listed again get a hash which no Router knows.
+// eachSum calls f with the key and hash of every row. Hash-only rows with the prefix relist get an inverted hash, so
+// that the Router sends them again.
 func (c *Copy) eachSum(relist string, f func(key []byte, sum uint64)) {
 	var buf []byte
 	for key, v := range c.rows.Ascend(btreemap.Min[string](), btreemap.Max[string]()) {
@@ -109,7 +112,7 @@ func (c *Copy) eachSum(relist string, f func(key []byte, sum uint64)) {
 	}
 }
 
-// Advance records that [Router.Unchanged] has returned true.
+// Advance moves the Copy to index without changing any row, after [Router.Unchanged] has returned true for token.
 func (c *Copy) Advance(token uint64, index kv.Index) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -130,7 +133,8 @@ func (c *Copy) Apply(d Delta) {
 	c.apply(d, "")
 }
 
-// Relist is like Apply, and returns a snapshot with all rows and summaries that have the prefix which Break has got.
+// Relist is like Apply, and returns a snapshot with all rows and summaries that have the prefix that was passed to
+// Break.
 func (c *Copy) Relist(d Delta, prefix string) kv.View {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -174,7 +178,7 @@ func (c *Copy) apply(d Delta, relist string) {
 	if d.Missed {
 		c.watchers, c.missed = slices.DeleteFunc(c.watchers, func(w *watcher) bool { return w.passed }), d.Index
 	}
-	// A share changes without a commit if the Router is of a version with other rules.
+	// A share can change without a new commit if the Router runs a release with different rules.
 	if size := sizeOf(ev); size > 0 && d.Index <= c.index {
 		c.watchers, c.floor = nil, d.Index
 	} else if size > 0 {
@@ -185,7 +189,7 @@ func (c *Copy) apply(d Delta, relist string) {
 	c.move(d.Index)
 }
 
-// put stores a row or its sum, and reports whether watchers need the row.
+// put stores a row or only its hash, and reports whether watchers need the row.
 func (c *Copy) put(key []byte, change Change) bool {
 	if change.Kind == Held && c.rules.Keeps(key) {
 		c.dropSum(key)
@@ -235,7 +239,7 @@ func (c *Copy) View() kv.View {
 	return view{c.rows.Clone(), c.index}
 }
 
-// CompleteView is like View, but returns nil if the snapshot would lack a part of the share that has a prefix.
+// CompleteView is like View, but returns nil if the snapshot would lack any of the share's rows with the given prefix.
 func (c *Copy) CompleteView(prefix string) kv.View {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -254,8 +258,8 @@ func (c *Copy) Get(key []byte) (kv.Value, error) {
 	return view{rows: c.rows}.Get(key)
 }
 
-// Watch is like that of kv.Store. The watcher returns kv.ErrClosed once life is done. Unless passed is true, the
-// watcher may miss changes of the broadcast rows, and so outlasts any break.
+// Watch is like kv.Store.Watch. The watcher returns kv.ErrClosed once life is done. Unless passed is true, the watcher
+// may miss changes of the broadcast rows, and so survives any resynchronization.
 func (c *Copy) Watch(life context.Context, from kv.Index, passed bool) (kv.Watcher, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

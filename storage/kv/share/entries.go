@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
-// The table of a graph has three kinds of entries:
+// The routing graph groups rows into topics, to which nodes subscribe. Its edges, called arrows, lead from a topic to a
+// row or to another topic. The graph's table has three kinds of entries:
 //
 //	rowEntry + key           a row
 //	membersOf(topic) + key   the Kind and the sum of what the topic has of that row
@@ -31,7 +32,7 @@ func topicEntry(topic string, kind byte) string {
 type row struct {
 	sum      uint64 // see sumOf; 0 if the row does not exist, or was not read
 	summary  []byte
-	declared []byte       // see encodeArrows
+	declared []byte       // the arrows that this row declares; see encodeArrows
 	in       []membership // sorted by topic
 }
 
@@ -43,7 +44,7 @@ type membership struct {
 
 func (r row) empty() bool { return len(r.summary)+len(r.declared)+len(r.in) == 0 }
 
-// kindBy returns how a topic includes the row.
+// kindBy returns whether m's topic includes the whole row (Held), only its summary (Summarized), or neither (Removed).
 func (r row) kindBy(m membership) Kind {
 	switch {
 	case m.held > 0:
@@ -160,7 +161,8 @@ func (l link) encode() []byte {
 
 func decodeLink(f derived.Fields) link { return link{int(f.Uint()), int(f.Uint())} }
 
-// cachedLen is about half of the bytes that a rowCache holds, and cachedOverhead is what a row takes besides its entry.
+// cachedLen is the size in bytes of each of a rowCache's two generations. cachedOverhead is a cached row's memory use
+// beyond its encoded entry.
 const cachedLen, cachedOverhead = 8 << 20, 256
 
 // rowCache holds the rows that were used lately.
@@ -180,7 +182,7 @@ func (c *rowCache) put(key string, r row, size int) {
 	}
 }
 
-// row returns the zero row if no row declares anything about a key.
+// row returns the graph's entry for key, or the zero row if no routing declaration mentions it.
 func (g *graph) row(key string) row {
 	r, ok := g.rows.young[key]
 	if !ok {

@@ -9,9 +9,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
-// graph holds the routing declarations of all rows as of one commit, and the changes not yet sent to each node. The
-// declarations are in a table, which a large region has on the disk. Only the topics of the sessions and two caches are
-// in memory.
+// graph determines which rows each node receives: rows belong to topics, and each node's session subscribes to topics.
+// It holds the routing declarations of all rows as of one commit, and the changes not yet sent to each node. The
+// declarations are in a table, which spills to disk in a large region. Only the topics of the sessions and two caches
+// are in memory.
 type graph struct {
 	rules    Rules
 	index    kv.Index
@@ -31,12 +32,12 @@ func newGraph(rules Rules, table *derived.Table) *graph {
 
 type topic struct {
 	name     string
-	links    []string // the topics to which a link is open
+	links    []string // topics that this one links to, excluding suspended links
 	sessions []*session
 }
 
-// arrow leads from a topic to a row, whose kind is Held or Summarized, or else to another topic. An empty target is the
-// row that declares the arrow.
+// arrow is an edge of the graph. It leads from a topic to a row if kind is Held or Summarized, and otherwise to another
+// topic. An empty target means the row that declares the arrow.
 type arrow struct {
 	from, to string
 	kind     Kind
@@ -48,10 +49,10 @@ const (
 	cut
 )
 
-// recentLen is about half of the bytes that recentValues holds.
+// recentLen is the size in bytes of each of the two generations in recentValues.
 const recentLen = 8 << 20
 
-// recentValues holds the values of the latest commits by their sums, so that most deltas read nothing from the metadata
+// recentValues caches the values of the latest commits by row hash, so that most deltas read nothing from the metadata
 // store.
 type recentValues struct {
 	young, old map[uint64]kv.Value
@@ -102,8 +103,8 @@ func (g *graph) apply(ev kv.Event) {
 	g.table.Advance(ev.Index)
 }
 
-// set records a row that was put, or deleted if the revision is 0. It returns the sum of the row, or 0 if the graph
-// does not need the value.
+// set records a row that was put, or deleted if the revision is 0. It returns the row's hash, or 0 if the graph does
+// not need the value.
 func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 	rule := find(g.rules, key)
 	if rule == nil || !rule.routed() {

@@ -8,28 +8,28 @@ import (
 )
 
 // After a restart of a Router, all nodes have lost their sessions. If they learned that at once, thousands would send
-// the hashes of all their rows, wait too long, and send them again. So only maxTurns nodes are told at a time. A turn
-// ends with the node's call of Resume, or after turnTimeout.
+// the hashes of all their rows, wait too long, and send them again. So only maxTurns nodes at a time get a slot to
+// resume their sessions. A slot is freed when the node's Resume call ends, or after turnTimeout.
 const maxTurns, turnTimeout = 16, time.Second
 
 // ErrQueued means that a node is to keep its token and to ask again. The node keeps its place in the queue.
 var ErrQueued = errors.New("share: other nodes are resuming their shares")
 
-// queue has at most one turn for each node. The zero value is empty.
+// queue is a FIFO queue for resume slots, with at most one entry per node. The zero value is empty.
 type queue struct {
 	mu      sync.Mutex
 	byNode  map[string]*turn
-	waiting []*turn // the oldest first; the other turns have begun
+	waiting []*turn // entries without a slot yet, oldest first
 }
 
 type turn struct {
 	node  string
 	begun chan struct{}
-	timer *time.Timer // nil until the turn has begun
+	timer *time.Timer // nil until the slot is granted
 }
 
-// AwaitTurn is for a node that has got ErrNoSession from Next. It returns ErrNoSession when the node should call
-// Resume, and ErrQueued if ctx is done before.
+// AwaitTurn waits for a resume slot on behalf of a node that has got ErrNoSession from Next. It returns ErrNoSession
+// when the node should call Resume, and ErrQueued if ctx is done before.
 func (r *Router) AwaitTurn(ctx context.Context, node string) error {
 	if r.Load(ctx) != nil {
 		return ErrQueued
@@ -56,7 +56,7 @@ func (q *queue) join(node string) *turn {
 	return q.byNode[node]
 }
 
-// end ends the turn of a node, if that turn has begun.
+// end frees a node's slot, if it holds one.
 func (q *queue) end(node string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -67,7 +67,7 @@ func (q *queue) end(node string) {
 	}
 }
 
-// advance begins the next turn if there is room. The caller holds q.mu.
+// advance grants a slot to the oldest waiter if one is free. The caller holds q.mu.
 func (q *queue) advance() {
 	if len(q.waiting) > 0 && len(q.byNode)-len(q.waiting) < maxTurns {
 		t := q.waiting[0]

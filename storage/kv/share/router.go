@@ -20,7 +20,7 @@ const (
 	// sessionTimeout is how long a Router collects changes for a node that does not fetch them.
 	sessionTimeout = 2 * time.Minute
 	// maxResumes is how many whole shares a Router reads at a time. When all nodes reconnect at once, the others wait,
-	// and leases and requests still get their turn.
+	// so that lease renewals and requests are not starved.
 	maxResumes = 2
 	// maxPause limits the pause for Router.Busy, which is called once per rowsPerStep rows.
 	maxPause, rowsPerStep = 10 * time.Second, 1024
@@ -29,7 +29,8 @@ const (
 // ErrNoSession means that a Router does not know a token. The caller must call Resume.
 var ErrNoSession = fmt.Errorf("%w: the session of the share has ended", kv.ErrCompacted)
 
-// Router computes the deltas for all nodes. It reads nothing until it is needed, and is safe for concurrent use.
+// Router runs on a storage node and computes the deltas that keep each compute-only node's share (its subset of the
+// control shard) up to date. It reads nothing until it is needed, and is safe for concurrent use.
 type Router struct {
 	// Busy, if it is set before Run, pauses the Router while it returns true, within ten seconds after Need.
 	Busy func() bool
@@ -47,7 +48,7 @@ type Router struct {
 	mu      sync.Mutex
 	graph   *graph        // has no table and no sessions during a load
 	loaded  chan struct{} // closed while graph has a table
-	expired time.Time     // when sessions were last looked at
+	expired time.Time     // when expired sessions were last removed
 }
 
 // NewRouter returns the Router for a node's own replica. The caller must call Run.
@@ -132,6 +133,8 @@ func (r *Router) catchUp(ctx context.Context) bool {
 	return false
 }
 
+// list is the subscription's List function. It catches the existing graph up if possible, and otherwise loads a new one
+// from a snapshot.
 func (r *Router) list(ctx context.Context, table *derived.Table) error {
 	if r.catchUp(ctx) {
 		return nil
@@ -239,7 +242,8 @@ func (r *Router) lockLoaded(ctx context.Context) error {
 	return nil
 }
 
-// Unchanged reports whether the Delta with a token is also the node's share as of index, which the replica must have.
+// Unchanged reports whether the node's share is unchanged between the Delta that carried token and the commit index,
+// which the replica must have.
 func (r *Router) Unchanged(ctx context.Context, node string, token uint64, index kv.Index) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -281,7 +285,7 @@ func (r *Router) Wait(ctx context.Context, node string, token uint64) bool {
 	}
 }
 
-// Next returns what has changed since the Delta with a token. A token works once.
+// Next returns the changes since the Delta that carried token. Each token can be used only once.
 func (r *Router) Next(ctx context.Context, node string, token uint64) (Delta, error) {
 	r.mu.Lock()
 	s := r.session(node, token)
@@ -289,7 +293,7 @@ func (r *Router) Next(ctx context.Context, node string, token uint64) (Delta, er
 		r.mu.Unlock()
 		return Delta{}, ErrNoSession
 	}
-	if !s.relinked { // a new topic has old rows, which only the metadata store has
+	if !s.relinked { // a newly subscribed topic has older rows, which must be read from the metadata store
 		if changes, complete := r.graph.changes(s); complete {
 			defer r.mu.Unlock()
 			return r.issue(s, changes)
@@ -309,8 +313,8 @@ func (r *Router) issue(s *session, changes []Change) (Delta, error) {
 	return Delta{Index: r.graph.index, Token: s.token, Changes: changes}, nil
 }
 
-// Resume begins a new session. It returns the rows missing from a Copy that has the given hashes as of the commit
-// after, which the replica must have. Resume reads only those rows from the replica.
+// Resume begins a new session. It returns the rows missing from a Copy whose row hashes are sums. after is the Copy's
+// commit index, which the replica must have reached. Resume reads only those rows from the replica.
 func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums []uint64) (Delta, error) {
 	defer r.turns.end(node)
 	if err := r.Load(ctx); err != nil {
@@ -364,7 +368,8 @@ func (r *Router) markPassed(ctx context.Context, s *session, after kv.Index) boo
 	if after == 0 || after+maxPassed < p.floor {
 		return false
 	}
-	// Only a large region has a journal, and only the journal outlasts a restart.
+	// Try the watch buffer first, then the on-disk journal. Only a large region has a journal, and only the journal
+	// survives a restart.
 	if r.replay(ctx, after, p.floor, func(ev kv.Event) {
 		for _, put := range ev.Puts {
 			note(put.Key, nil, ev.Index)

@@ -40,11 +40,12 @@ func Topic(kind, id string) string {
 	return kind + "/" + id
 }
 
-// Rule says whom the rows with a prefix concern.
+// Rule determines which nodes receive the rows with a given key prefix.
 type Rule struct {
 	Prefix string
-	// Route must depend only on the row and on Settings. Without Route or ByNode, rows reach no node. A row
-	// for which Route fails goes to Everybody, so that no node mistakes an unreadable row for an absent one.
+	// Route declares a row's topics and links. It must depend only on the row and on Settings. Without Route or ByNode,
+	// rows reach no node. A row for which Route fails goes to Everybody, so that no node mistakes an unreadable row for
+	// an absent one.
 	Route func(key, value []byte, to *Routes) error
 	// Settings describes the configuration on which Route depends, if there is any.
 	Settings string
@@ -97,8 +98,8 @@ func (all Rules) routedRanges() (ranges []kv.ScanOptions) {
 	return ranges
 }
 
-// Covers reports whether no key with a prefix has a rule from [Broadcast]. A node then gets only those of the rows that
-// are in its share.
+// Covers reports whether the rows with the given prefix are divided into shares, that is, none of them has a
+// [Broadcast] rule. A node then receives only the rows in its own share.
 func (all Rules) Covers(prefix string) bool {
 	if rule := find(all, prefix); rule != nil {
 		return !rule.passed
@@ -112,7 +113,8 @@ func (all Rules) Keeps(key []byte) bool {
 	return rule == nil || !rule.Transient && !rule.passed
 }
 
-// Own returns the prefix of a key if the share of a node has all rows with that prefix, and otherwise nil.
+// Own returns the per-node prefix of key if a ByNode rule assigns the key to node, and otherwise nil. The node's share
+// has all rows with that prefix.
 func (all Rules) Own(node string, key []byte) []byte {
 	if rule := find(all, key); rule != nil && rule.ByNode && hasPrefix(key[len(rule.Prefix):], node+"/") {
 		return key[:len(rule.Prefix)+len(node)+1]
@@ -143,7 +145,7 @@ type Routes struct {
 	arrows []arrow
 }
 
-// Add puts the row with a key, which must have a rule with a Route and need not exist, into topics.
+// Add adds the row with the given key to topics. The row need not exist, but its rule must have a Route.
 func (r *Routes) Add(key []byte, topics ...string) { r.add(key, topics, Held) }
 
 // AddSummary is like Add for the Summary of that row.
@@ -161,7 +163,7 @@ func (r *Routes) add(key []byte, topics []string, kind Kind) {
 	}
 }
 
-// Link subscribes every node that receives the topic from to further topics.
+// Link makes every subscriber of the first topic a subscriber of the other topics too.
 func (r *Routes) Link(from string, topics ...string) { r.link(from, topics, linked) }
 
 // Cut suspends the links from one topic to others, whichever rows declare those links.

@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// session is a Router's state for one node.
+// session is a Router's state for one node: the topics (groups of rows) that it subscribes to, and the changes not yet
+// sent to it.
 type session struct {
 	node     string
 	token    uint64 // token of the last Delta; while it is 0, the session collects no changes
 	seen     time.Time
 	topics   map[string]bool
 	relinked bool            // topics is out of date
-	changed  map[string]bool // keys, since the last Delta
+	changed  map[string]bool // keys changed since the last Delta
 	due      time.Time       // when Wait reports the changes; zero if there were none
 	wake     chan struct{}   // closed by notify; nil if nobody waits
 }
@@ -28,12 +29,12 @@ func (s *session) notify() {
 	}
 }
 
-// Tenants can change rows that concern all nodes, and each change would cost a Delta for every node. So a change for
-// more than fewNodes is due only pausePerNode for each of these after a node's last Delta. Changes for the same nodes
+// Tenants can change rows that concern all nodes, and each change would cost a Delta for every node. So a change that
+// affects n > fewNodes nodes is not sent until n*pausePerNode after a node's last Delta. Changes for the same nodes
 // then cause at most 2,000 deltas a second.
 const fewNodes, pausePerNode = 100, 500 * time.Microsecond
 
-// schedule makes a Delta due for a change that concerns a number of nodes.
+// schedule sets when the next Delta is due, for a change that affects the given number of nodes.
 func (s *session) schedule(nodes int) {
 	due := s.seen
 	if nodes > fewNodes {
@@ -126,7 +127,8 @@ func (g *graph) markMembers(s *session, topic string) {
 	}
 }
 
-// kindOf describes how a row is in the share of a session.
+// kindOf returns whether the session receives the whole row (Held), only its summary (Summarized), or neither
+// (Removed).
 func (s *session) kindOf(r row) Kind {
 	kind := Removed
 	for _, m := range r.in {

@@ -87,7 +87,7 @@ func (in *interned) release(r ref) {
 // suffixLen is how many bytes at the end of a key are not interned. Most keys differ only in an id at their end.
 const suffixLen = 19
 
-// table maps the keys of rows to values.
+// table is a compact hash map from row keys to values, with interned key prefixes.
 type table[V any] struct {
 	seed     maphash.Seed
 	byHash   map[uint32]ref // the first entry with each hash
@@ -113,7 +113,7 @@ func (t *table[V]) appendKey(to []byte, r ref) []byte {
 	return append(append(to, t.prefixes.text(e.prefix)...), e.suffix[:e.length]...)
 }
 
-// find returns 0 if the table lacks the key.
+// find returns the entry for key, or 0 if there is none.
 func (t *table[V]) find(key []byte) ref {
 	r, cut := t.byHash[t.hash(key)], max(0, len(key)-suffixLen)
 	for ; r != 0; r = t.entries.at(r).next {

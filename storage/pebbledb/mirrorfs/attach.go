@@ -52,7 +52,7 @@ func (m *FS) Attach(ctx context.Context, dir string) error {
 	return nil
 }
 
-// markFirst gives a store that never had a mirror its record.
+// markFirst writes the first epoch record for a store that has never been mirrored.
 func (m *FS) markFirst() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -88,14 +88,15 @@ type filler struct {
 	buffer []byte
 }
 
-// fill makes r, whose record is rec, equal to the replicas in use, and calls done before the next change. What the
-// directory had stays intact until the new replica is complete.
+// fill copies the mirror's files to r, whose epoch record is rec, and then calls done while writes are still blocked.
+// The directory's old contents stay intact until the new copy is complete.
 func (m *FS) fill(ctx context.Context, r *replica, rec record, done func() error) (err error) {
 	f := filler{m, r, make(map[string]bool), make([]byte, chunk)}
 	if err := f.clean(); err != nil {
 		return err
 	}
-	if rec.ID != r.id && (rec.ID != 0 || rec.Epoch == 0) { // first, or the files may pass for a store of their own
+	// Write the record first, or the files could be mistaken for a standalone store.
+	if rec.ID != r.id && (rec.ID != 0 || rec.Epoch == 0) {
 		if err := r.within(func() error { return writeRecord(m.FS, r.dir, record{ID: r.id}) }); err != nil {
 			return err
 		}
@@ -169,6 +170,8 @@ func (f *filler) pass(ctx context.Context) error {
 	return nil
 }
 
+// visit recursively copies the mirror's file or directory name to the path to. It skips files that an earlier pass
+// copied and that are not in changed, and records the paths that it keeps in seen.
 func (f *filler) visit(ctx context.Context, name, to string, changed, seen map[string]bool) (err error) {
 	defer func() { seen[to] = err == nil }()
 	if isDir, ok := f.have[to]; ok && !isDir && !changed[name] {

@@ -16,7 +16,7 @@ const tick = 100 * time.Millisecond
 // ErrHangs means that a call to a disk has not returned within Deadline. The call may still take effect.
 var ErrHangs = errors.New("the disk does not respond")
 
-// Race makes n calls at once and returns their errors. Once need calls have succeeded, the others have Deadline to
+// Race runs n calls concurrently and returns their errors. Once need calls have succeeded, the others have Deadline to
 // return, and are then left running with the result ErrHangs. So a machine that is slow as a whole loses no disk.
 func Race(n, need int, call func(i int) error) []error {
 	return race(n, need, call, func(int) bool { return true })

@@ -25,7 +25,7 @@ func (m *FS) newFile(name string, open func(string) (vfs.File, error)) *file {
 	return f
 }
 
-// in returns the file in a replica.
+// in returns the file's handle in replica r, opening it if necessary.
 func (f *file) in(r *replica) (vfs.File, error) {
 	return handle(r, f, func() (vfs.File, error) {
 		if name := *f.name.Load(); name != "" {
@@ -35,7 +35,7 @@ func (f *file) in(r *replica) (vfs.File, error) {
 	})
 }
 
-// all must be called with the gate held.
+// all applies change to the file in every live replica; see FS.all. The caller must hold FS.gate.
 func (f *file) all(repeatable bool, change func(vfs.File) error) error {
 	return f.m.all(repeatable, func(r *replica) error {
 		c, err := f.in(r)
@@ -68,7 +68,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// flush makes a call that does not change the content.
+// flush applies a call that does not change the content, such as a sync, to every replica.
 func (f *file) flush(call func(vfs.File) error) error {
 	f.m.gate.RLock()
 	defer f.m.gate.RUnlock()

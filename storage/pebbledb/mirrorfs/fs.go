@@ -21,7 +21,7 @@ func (m *FS) inside(name string) bool {
 	return slices.ContainsFunc(m.parts, func(part string) bool { return below(name, m.root+part) })
 }
 
-// in returns the name of a file in a replica.
+// in translates a path in the mirror to the corresponding path in replica r.
 func (m *FS) in(r *replica, name string) string { return r.dir + name[len(m.root):] }
 
 // note records for Attach that a file has changed.
@@ -33,7 +33,7 @@ func (m *FS) note(name string) {
 	}
 }
 
-// moved tells the open files of a new name, which is empty after a removal.
+// moved updates the names of open writers after a rename, or after a removal if to is empty.
 func (m *FS) moved(from, to string) {
 	m.names.Lock()
 	defer m.names.Unlock()
@@ -46,7 +46,8 @@ func (m *FS) moved(from, to string) {
 	}
 }
 
-// change makes a change of names. from, if not empty, ceases to exist, and to, if not empty, begins to exist.
+// change applies a namespace operation f, such as a rename or a removal, to every replica. from, if not empty, ceases
+// to exist, and to, if not empty, begins to exist.
 func (m *FS) change(from, to string, f func(*replica) error) error {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
@@ -119,7 +120,7 @@ func (m *FS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOp
 		func(r *replica) (vfs.File, error) { return m.FS.OpenReadWrite(m.in(r, name), c, o...) })
 }
 
-// ReuseForWrite implements vfs.FS, for names that are both inside or both outside.
+// ReuseForWrite implements vfs.FS, for names that are both inside or both outside the mirror.
 func (m *FS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if !m.inside(to) {
 		return m.FS.ReuseForWrite(from, to, c)
@@ -146,7 +147,7 @@ func (m *FS) Link(from, to string) error {
 	return vfs.Copy(m, from, to)
 }
 
-// Rename implements vfs.FS, for files that are both inside or both outside.
+// Rename implements vfs.FS, for files that are both inside or both outside the mirror.
 func (m *FS) Rename(from, to string) error {
 	if !m.inside(to) {
 		return m.FS.Rename(from, to)
@@ -196,8 +197,8 @@ func (m *FS) Stat(name string) (vfs.FileInfo, error) {
 	return first(m, func(r *replica, _ bool) (vfs.FileInfo, error) { return m.FS.Stat(m.in(r, name)) })
 }
 
-// GetDiskUsage implements vfs.FS with the space that a quorum has. The database calls it regularly, so it also notices
-// a replica that is gone although its open files still accept writes.
+// GetDiskUsage implements vfs.FS. It reports the free space that at least a quorum of replicas has. The database calls
+// it regularly, so it also notices a replica that is gone although its open files still accept writes.
 func (m *FS) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 	if !m.inside(name) {
 		return m.FS.GetDiskUsage(name)

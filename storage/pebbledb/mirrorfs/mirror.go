@@ -4,9 +4,10 @@
 //
 //   - A write or sync succeeds only if it has succeeded in all replicas that are in use. These are at least a quorum:
 //     two of three replicas, or one of two.
-//   - A replica that fails, or takes [Deadline] longer than a quorum, is omitted. The other replicas record that by
-//     raising their epoch before the next write succeeds. So a replica with the highest epoch has all that was synced.
-//     [Open] uses no other as its source, and refuses if a quorum is missing, which may have a higher epoch.
+//   - A replica that fails, or takes [Deadline] longer than a quorum, is taken out of service. The other replicas
+//     record that by raising their epoch before the next write succeeds. So a replica with the highest epoch has all
+//     that was synced. [Open] uses no other as its source, and refuses if a quorum is missing, which may have a higher
+//     epoch.
 //   - Open makes the replicas equal to a replica that it has verified. [FS.Attach] adds or updates a replica while the
 //     database is in use. A crash meanwhile loses nothing.
 //
@@ -42,7 +43,8 @@ var (
 // Config configures a mirror.
 type Config struct {
 	Dirs []string // where replicas are looked for; if there is none, the first has the database
-	// Siblings are suffixes. A directory with the name of a replica and such a suffix is a part of the replica.
+	// Siblings are suffixes of directories that are mirrored along with the main one: dir+suffix belongs to the replica
+	// in dir.
 	Siblings []string
 	// Verify returns nil if the database in a directory is intact. It is not called for a store with one replica.
 	Verify func(dir string) error
@@ -63,18 +65,18 @@ type FS struct {
 	alone func(epoch uint64)
 	state atomic.Pointer[state]
 
-	gate sync.RWMutex // shared by changes of files; Attach stops them for its last step
+	gate sync.RWMutex // read-locked by file modifications; Attach write-locks it for its final pass
 
 	names   sync.Mutex
 	writers map[*file]bool  // open for writing
-	changed map[string]bool // names, since Attach has last looked; nil unless Attach runs
+	changed map[string]bool // files changed since Attach's last pass; nil unless Attach is running
 
 	mu    sync.Mutex // serializes changes of state
 	epoch uint64
-	left  sync.Map // directory -> the *replica that was last left out there
+	left  sync.Map // directory -> the *replica last taken out of service there
 }
 
-// state is never modified.
+// state is an immutable snapshot of the membership: the IDs of all replicas, and the replicas in service.
 type state struct {
 	members []uint64
 	live    []*replica
@@ -194,7 +196,8 @@ func (m *FS) publish(next state, failed map[*replica]error) error {
 	return m.check(&next)
 }
 
-// check does not wrap the causes, so that the caller does not mistake the error for a full disk and write again.
+// check returns ErrNoQuorum if too few replicas are live. It does not wrap the causes, so that the caller does not
+// mistake the error for a full disk and write again.
 func (m *FS) check(s *state) error {
 	if len(s.live) < s.quorum() {
 		return fmt.Errorf("%w: %v", ErrNoQuorum, m.Failures())
@@ -202,7 +205,7 @@ func (m *FS) check(s *state) error {
 	return nil
 }
 
-// leaveOut stops using replicas. If that is optional, they stay in use unless a quorum is left.
+// leaveOut takes the failed replicas out of service. If optional is set, it does so only if a quorum remains.
 func (m *FS) leaveOut(failed map[*replica]error, optional bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -246,8 +249,8 @@ func (m *FS) Failures() map[string]error {
 	return all
 }
 
-// Shrink gives up replicas until n are left: first those that are omitted, and then those that are not in keep. Their
-// files stay; see Erase. Attach, Shrink and Erase must not be called concurrently.
+// Shrink removes replicas from the membership until n are left: first those that are out of service, and then those
+// that are not in keep. Their files stay; see Erase. Attach, Shrink and Erase must not be called concurrently.
 func (m *FS) Shrink(n int, keep []string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -275,7 +278,7 @@ func (m *FS) Shrink(n int, keep []string) error {
 	}
 }
 
-// Erase removes the files in dir if they are those of a replica that was given up.
+// Erase removes the files in dir if they belong to a replica that is no longer a member.
 func (m *FS) Erase(dir string) error {
 	r, rec, err := m.examine(dir)
 	if err != nil || slices.Contains(m.state.Load().members, rec.ID) || slices.Contains(m.InUse(), dir) {

@@ -15,9 +15,10 @@ import (
 
 // record is the content of the file that marks a directory as a replica.
 type record struct {
-	Epoch   uint64   `json:"epoch"`   // 0 until the replica has been complete once
+	// Generation number, raised when the set of live replicas changes; 0 until the replica is first complete.
+	Epoch   uint64   `json:"epoch"`
 	ID      uint64   `json:"id"`      // 0 if an older release has written the record
-	Members []uint64 `json:"members"` // the IDs of all replicas, also of those that are omitted
+	Members []uint64 `json:"members"` // IDs of all replicas, including those out of service
 }
 
 // recordSize is one sector, so that a record can be overwritten atomically, also on a full disk.
@@ -55,7 +56,8 @@ func Newest(dirs []string) (found []string) {
 	return found
 }
 
-// newest returns the record with the highest epoch, and whether the missing replicas are too few to have gone on.
+// newest returns the record with the highest epoch. certain is true if the missing replicas are too few to form a
+// quorum, so that they cannot have newer data.
 func newest(records []record) (last record, certain bool) {
 	var found []uint64
 	for _, r := range records {

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// replica is a directory from the time at which it is filled until it is omitted.
+// replica is one directory of the mirror. It lives from when the directory is filled until it is taken out of service
+// ("ended").
 type replica struct {
 	dir string
 	id  uint64
@@ -71,7 +72,7 @@ func (r *replica) closeIfEnded() {
 	}
 	handles := r.handles
 	r.handles = nil
-	go func() { // nobody can wait for a disk that may hang
+	go func() { // close in the background, because the disk may hang
 		for _, h := range handles {
 			_ = h.Close()
 		}
@@ -123,8 +124,9 @@ func (s *state) each(f func(*replica) error) []error {
 		func(i int) bool { return live[i].failure() == nil })
 }
 
-// all makes a change in every replica, and omits those in which the change fails. If it fails in all, as for a missing
-// file, the error goes to the caller. So does a lack of space in too many, if the change can be repeated.
+// all applies change to every live replica, and takes those where it fails out of service. In two cases it returns the
+// error and keeps the replicas: if the change fails everywhere, as for a missing file, or if it is repeatable and
+// misses the quorum for lack of space.
 func (m *FS) all(repeatable bool, change func(*replica) error) error {
 	s := m.state.Load()
 	if err := m.check(s); err != nil {
@@ -156,8 +158,8 @@ func (m *FS) all(repeatable bool, change func(*replica) error) error {
 	return cmp.Or(m.leaveOut(failed, false), result)
 }
 
-// first returns the result of the first replica that has no error, and omits those that have failed before. read may
-// still run after first has returned, unless alone is true.
+// first returns the result of the first replica that has no error, and takes the ones that failed before it out of
+// service. read may still run after first has returned, unless alone is true.
 func first[T any](m *FS, read func(r *replica, alone bool) (T, error)) (v T, err error) {
 	for {
 		s := m.state.Load()
@@ -172,6 +174,8 @@ func first[T any](m *FS, read func(r *replica, alone bool) (T, error)) (v T, err
 	}
 }
 
+// firstOf tries the live replicas in order, and returns the first successful result. It moves on to the next replica
+// when one fails or exceeds Deadline.
 func firstOf[T any](m *FS, live []*replica, read func(*replica, bool) (T, error)) (zero T, err error) {
 	type result struct {
 		r   *replica

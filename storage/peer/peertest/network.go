@@ -41,8 +41,8 @@ func (n *Network) Dials(ids ...string) (sum int) {
 // Writes returns the number of writes to all connections so far.
 func (n *Network) Writes() int { return int(n.writes.Load()) }
 
-// Cut holds back all data on the connections that the node from dials to the node to, if cut reports true for the pair.
-// The data arrives late, when another call of Cut allows it. nil allows everything.
+// Cut simulates a network partition. It holds back all data on the connections for which cut(dialer, listener) is true,
+// until a later call of Cut releases it. A nil cut heals all partitions.
 func (n *Network) Cut(cut func(from, to string) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -1,5 +1,5 @@
-// Command gen writes schemas.txt again from the resource schemas of cfn-lint (MIT-0), for the types in that file and
-// any further ones.
+// Command gen regenerates schemas.txt from the resource schemas of cfn-lint (MIT-0), for the types in that file and any
+// given as arguments.
 //
 //	pip install --no-deps --target DIR cfn-lint==1.64.0
 //	cd awsapi/cloudformation/provider && go run ./gen DIR [TYPE...]
@@ -25,7 +25,7 @@ type node struct {
 	OneOf, AnyOf  []*node
 }
 
-// UnmarshalJSON allows for the schemas true and false.
+// UnmarshalJSON decodes a schema node, ignoring the boolean schemas true and false.
 func (n *node) UnmarshalJSON(data []byte) error {
 	type plain node
 	if data[0] != '{' {

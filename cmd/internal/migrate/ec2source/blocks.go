@@ -112,7 +112,7 @@ type blockPage struct {
 	}
 }
 
-// parseBlockPage accepts only ascending indexes from first to before end.
+// parseBlockPage parses a page and checks that its block indexes ascend within [first, end).
 func parseBlockPage(text []byte, first, end int64) (page blockPage, err error) {
 	const maxBlocks = 10_000
 	if bytes.Count(text, []byte(",")) > 3*maxBlocks || json.Unmarshal(text, &page) != nil ||
@@ -195,8 +195,8 @@ func checksumHeaders(sum []byte, more params) params {
 		params{"X-Amz-Checksum": base64.StdEncoding.EncodeToString(sum), "X-Amz-Checksum-Algorithm": "SHA256"})
 }
 
-// writeSnapshot creates a snapshot in the target, which verifies each block and the sum of all blocks. old is the
-// original snapshot or volume, or nil. A snapshot that stays pending is a leftover.
+// writeSnapshot creates a snapshot in the target, which verifies each block and the aggregate checksum. old is the
+// original snapshot or volume, or nil. If the write is interrupted, removeLeftovers deletes the pending snapshot.
 func (m *migration) writeSnapshot(
 	ctx context.Context, original string, old *node, sizeGiB int64, content disk,
 ) (id, digest string, err error) {

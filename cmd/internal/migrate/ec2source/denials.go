@@ -11,14 +11,16 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/queryclient"
 )
 
-// This file keeps a copy from allowing more than its original when something that denies is left behind.
+// This file ensures that a migrated resource never allows more than its original when a Deny policy or rule cannot be
+// migrated.
 
 // guardPolicy names the inline policy that denies everything to a copy with incomplete policies.
 const guardPolicy = "aureole-incomplete"
 
 var errLostDeny = errors.New("a policy or a group that may deny something was not migrated")
 
-// mayDeny goes by the text, because the target could not parse the document.
+// mayDeny reports whether a policy might contain a Deny. It searches the raw text, because the target could not parse
+// the document.
 func mayDeny(document string) bool {
 	return strings.Contains(strings.ToLower(document), "deny") || strings.Contains(document, `\u`)
 }
@@ -78,7 +80,8 @@ func (m *migration) setGuard(ctx context.Context, entity string, key params, on 
 	return err
 }
 
-// shadowedRules returns the names of the rules of a network ACL that allow something after a lost rule that denies.
+// shadowedRules returns the names of a network ACL's allow rules that are evaluated after a deny rule that failed to
+// migrate. lost names the rules that failed.
 func shadowedRules(rules entries, lost []string) (names []string) {
 	number := func(p params) int { n, _ := strconv.Atoi(p["RuleNumber"]); return n }
 	for name, rule := range rules {

@@ -14,8 +14,8 @@ import (
 
 const verified = "disks verified by checksum"
 
-// marker is the description of the temporary snapshots in the source. Old sources cannot tag a snapshot as they
-// create it.
+// marker returns the description that identifies temporary snapshots in the source. A tag would not work: old sources
+// cannot tag a snapshot on creation.
 func (m *migration) marker() string {
 	return "Temporary, for aureole migrate into the account " + m.to.account
 }
@@ -31,7 +31,8 @@ func (m *migration) removeLeftovers(ctx context.Context) {
 	}{{machineImage, "DeregisterImage"}, {volume, "DeleteVolume"}, {snapshot, "DeleteSnapshot"}} {
 		for original, copies := range m.copies(ctx, step.kind) {
 			for _, n := range copies {
-				// Nobody can have used what never became ready. An attached placeholder is left to its instance.
+				// A resource that never became ready cannot be in use. A placeholder volume is kept while it is
+				// attached.
 				if state := n.Text(step.state); state == "pending" || state == "failed" ||
 					state == "error" && step.kind == snapshot || original == temporary && state != "in-use" {
 					id := n.Text(step.id)
@@ -60,7 +61,7 @@ func (m *migration) withDisk(ctx context.Context, k kind, id string, sizeGiB int
 	}
 	action, p := "CreateSnapshot", params{"VolumeId": id}
 	if k == snapshot {
-		// Aureole gives out the disk of an imported image only by way of a copy.
+		// If the source is Aureole, an imported image's snapshot must be copied before its blocks can be read.
 		content, err := m.snapshotDisk(ctx, id, sizeGiB)
 		if queryclient.Code(err) != "ValidationException" {
 			return open(content, err)
@@ -193,7 +194,8 @@ func (m *migration) copyVolume(ctx context.Context, old *node, earlier []*node, 
 	return have, errors.Join(err, m.do(ctx, "DeleteSnapshot", params{"SnapshotId": from}))
 }
 
-// performance returns the type of a volume or a mapping, with the metrics that a request may name for that type.
+// performance returns the VolumeType parameter for a volume or block device mapping, plus Iops and Throughput for gp3,
+// io1 and io2.
 func performance(prefix string, n *node) params {
 	p := params{prefix + "VolumeType": n.Text("volumeType")}
 	if slices.Contains([]string{"gp3", "io1", "io2"}, n.Text("volumeType")) {

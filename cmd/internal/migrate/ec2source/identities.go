@@ -77,7 +77,8 @@ func (m *migration) iamChange(ctx context.Context, action string, base params) f
 	}
 }
 
-// ensureEntity returns the copy of a user, role, policy or profile, which key names. A new copy is nil.
+// ensureEntity creates the target's copy of the user, role, policy or instance profile identified by key, unless it
+// exists. It returns the existing copy, or nil if it created one.
 func (m *migration) ensureEntity(ctx context.Context, entity string, old *node, key, create params) (*node, error) {
 	out, err := m.to.iam.Call(ctx, "Get"+entity, key)
 	have := out.At(entity)
@@ -187,7 +188,8 @@ func unlessAbsent(err error) error {
 	return err
 }
 
-// copyPolicies returns errLostDeny if a policy that may deny something was not migrated.
+// copyPolicies syncs an entity's inline and attached policies. It returns errLostDeny if a policy that may contain a
+// Deny was not migrated.
 func (m *migration) copyPolicies(ctx context.Context, entity string, key params) error {
 	inline, attached, err := m.from.policies(ctx, entity, key)
 	nowInline, nowAttached, unread := m.to.policies(ctx, entity, key)
@@ -282,8 +284,7 @@ func (m *migration) copyPrincipal(ctx context.Context, entity string, key, creat
 	return have, m.copyPolicies(ctx, entity, key)
 }
 
-// syncMembers gives a user the copies of its original's groups, or a profile the copy of its original's role. It
-// reports whether all of them came along.
+// syncMembers syncs a user's group memberships or an instance profile's role. It reports whether all were migrated.
 func (m *migration) syncMembers(entity, owner string, old, now []*node, add, remove func(params) error) bool {
 	want, have, noun := entries{}, entries{}, strings.ToLower(entity)+" membership"
 	for _, name := range texts(old, entity+"Name") {
@@ -356,8 +357,9 @@ func (m *migration) copyRole(ctx context.Context, old *node) error {
 	return err
 }
 
-// checkTrust rejects a trust policy with other principals than services and those of an account. In the target, such a
-// policy would admit unrelated principals. The check goes by tokens, so that a repeated member cannot hide a principal.
+// checkTrust rejects a trust policy that trusts any principal other than AWS services and the given account. In the
+// target, such a policy would admit unrelated principals. The check scans JSON tokens, so that a duplicate key cannot
+// hide a principal.
 func checkTrust(policy, account string) error {
 	d := json.NewDecoder(strings.NewReader(policy))
 	d.UseNumber()

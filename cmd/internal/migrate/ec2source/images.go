@@ -143,8 +143,8 @@ func (m *migration) removeStaging(ctx context.Context) error {
 	}
 }
 
-// stageBundle opens a bundle of the source, and uploads its content as a bundle for the target. So the old cloud's key
-// never reaches the server. It returns the location of the new manifest.
+// stageBundle decrypts a source image bundle and uploads it re-encrypted for the target, so the old cloud's key never
+// reaches the server. It returns the location of the new manifest.
 func (m *migration) stageBundle(ctx context.Context, location string) (string, error) {
 	dir, name := path.Split(strings.TrimPrefix(location, "/"))
 	open := func(name string) (io.ReadCloser, error) {

@@ -55,8 +55,8 @@ type (
 const (
 	idTag     = image.SourceTag
 	sourceTag = "aureole:source"        // the host name and the port of the source
-	digestTag = "aureole:source-digest" // digest tag of the content with which a volume was created
-	temporary = "temporary"             // as the idTag: only the migration needs the resource
+	digestTag = "aureole:source-digest" // digest of the data that a volume was created from
+	temporary = "temporary"             // idTag value of resources that only the migration needs
 )
 
 // cloud holds the clients of one side.
@@ -70,7 +70,7 @@ func newCloud(c Config, account string) cloud {
 	if !ok {
 		builder = awshttp.NewBuildableClient()
 	}
-	c.EC2.HTTPClient = &http.Client{ // a source must not send the migration elsewhere
+	c.EC2.HTTPClient = &http.Client{ // do not follow redirects from the source
 		Transport:     builder.GetTransport(),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -90,7 +90,7 @@ func newCloud(c Config, account string) cloud {
 
 const amazonIAM = "https://iam.amazonaws.com"
 
-// serviceURL derives the URL of a service from that of EC2, by the habits of Eucalyptus and of AWS.
+// serviceURL derives the URL of a service from the EC2 URL, following Eucalyptus and AWS conventions.
 func serviceURL(ec2, service string) string {
 	base, _, hasPath := strings.Cut(strings.TrimSuffix(ec2, "/"), "/services/")
 	switch amazon := strings.HasSuffix(base, ".amazonaws.com"); {
@@ -112,8 +112,8 @@ type migration struct {
 	run      *migrate.Run
 	from, to cloud
 	source   string            // the value of sourceTag
-	ids      map[string]string // IDs of the copies, by the ids of their originals; also zones and ARNs of policies
-	failure  error             // has interrupted the run
+	ids      map[string]string // source ID to target ID; also maps zones and policy ARNs
+	failure  error             // the error that interrupted the run
 
 	zones        map[string]string // the zones in ids
 	untranslated map[string]bool   // ARNs of managed policies with a restriction that the target cannot express
@@ -122,7 +122,8 @@ type migration struct {
 	instances  []*node // instances of the source
 }
 
-// Copy runs a migration into an account, whose keys target has. It returns what has interrupted the run.
+// Copy migrates the source into account, using the credentials in target. It returns an error only if the run was
+// interrupted.
 func Copy(ctx context.Context, run *migrate.Run, c Config, target aws.Config, account string) error {
 	u, err := url.Parse(*c.EC2.BaseEndpoint)
 	if err != nil {
@@ -149,7 +150,7 @@ func Copy(ctx context.Context, run *migrate.Run, c Config, target aws.Config, ac
 	return m.failure
 }
 
-// identify finds the account of the source, and gives each of its zones a zone of the target.
+// identify finds the source's account ID and maps each source zone to a target zone.
 func (m *migration) identify(ctx context.Context) error {
 	groups, err := securityGroup.list(ctx, m.from, nil)
 	if err != nil {
@@ -195,7 +196,8 @@ func (m *migration) check(noun, name string, err error) bool {
 	return err == nil
 }
 
-// each calls copyOne for the resources, which have their names in an element, and counts those that are migrated.
+// each calls copyOne for every resource and counts the successes. element is the XML element that holds a resource's
+// name.
 func (m *migration) each(noun, element string, all []*node, copyOne func(*node) error) {
 	plural := strings.Replace(noun+"s", "policys", "policies", 1)
 	m.run.Step(plural)
@@ -267,7 +269,7 @@ func merge(all ...params) params {
 	return out
 }
 
-// find returns the first node whose element has a text, or nil.
+// find returns the first node whose element at path equals text, or nil.
 func find(all []*node, path, text string) *node {
 	if at := slices.IndexFunc(all, func(n *node) bool { return n.Text(path) == text }); at >= 0 {
 		return all[at]
@@ -275,7 +277,7 @@ func find(all []*node, path, text string) *node {
 	return nil
 }
 
-// texts returns the texts of an element of the nodes, sorted.
+// texts returns the text at path in each node, sorted.
 func texts(all []*node, path string) (out []string) {
 	for _, n := range all {
 		out = append(out, n.Text(path))

@@ -99,8 +99,8 @@ func (m *migration) gateways(ctx context.Context) {
 	})
 }
 
-// ensureInVPC is ensure for a resource of a VPC. The copy of a resource that came with its VPC, which builtIn
-// recognizes, is the resource that came with the copy of that VPC.
+// ensureInVPC is like ensure, for a resource in a VPC. A VPC's default resources, which builtIn recognizes, are mapped
+// to the target VPC's defaults instead of being created.
 func (m *migration) ensureInVPC(
 	ctx context.Context, k kind, old, have *node, builtIn func(*node) bool, action string, p params,
 ) (*node, error) {
@@ -118,7 +118,8 @@ func (m *migration) ensureInVPC(
 	return m.ensure(ctx, k, old.Text(k.id), have, action, p, params{"VpcId": in})
 }
 
-// association returns the id of the association of a route table or a network ACL whose element has a text, or "".
+// association returns the ID of the target's route table or network ACL association in which element equals text, or
+// "".
 func (m *migration) association(ctx context.Context, k kind, inVPC, element, text string) string {
 	for _, n := range m.targets(ctx, k, filter("vpc-id", m.ids[inVPC])) {
 		if a := find(n.List("associationSet"), element, text); a != nil {
@@ -144,7 +145,7 @@ func (m *migration) associate(ctx context.Context, k kind, old, have *node) (err
 		if now := m.association(ctx, k, old.Text("vpcId"), element, text); now != "" {
 			action := "Replace" + strings.TrimSuffix(id, "Id") + "Association"
 			err = errors.Join(err, m.do(ctx, action, to, params{"AssociationId": now}))
-		} else { // a subnet always has a network ACL
+		} else { // only route tables get here: a subnet always has a network ACL
 			err = errors.Join(err, m.do(ctx, "AssociateRouteTable", to, params{"SubnetId": text}))
 		}
 	}
@@ -247,7 +248,7 @@ func (m *migration) securityGroups(ctx context.Context) {
 	copies := m.copies(ctx, securityGroup)
 	mapPeer := func(peer *node) string {
 		id := peer.Text("groupId")
-		if id == "" && peer.Text("userId") == m.from.account { // EC2-Classic goes by names
+		if id == "" && peer.Text("userId") == m.from.account { // EC2-Classic refers to groups by name
 			id = find(all, "groupName", peer.Text("groupName")).Text("groupId")
 		}
 		return m.ids[id]
@@ -255,7 +256,7 @@ func (m *migration) securityGroups(ctx context.Context) {
 	for _, old := range all {
 		id := old.Text("groupId")
 		for direction, list := range map[string]string{"Ingress": "ipPermissions", "Egress": "ipPermissionsEgress"} {
-			if m.ids[id] == "" || direction == "Egress" && old.Text("vpcId") == "" { // EC2-Classic lets all out
+			if m.ids[id] == "" || direction == "Egress" && old.Text("vpcId") == "" { // EC2-Classic allows all egress
 				continue
 			}
 			owner, to := id+" "+strings.ToLower(direction), params{"GroupId": m.ids[id]}
@@ -273,8 +274,8 @@ func (m *migration) securityGroups(ctx context.Context) {
 	}
 }
 
-// groupRules returns a rule for each peer of the permissions, and the names of the rules for whose peer group returns
-// no id.
+// groupRules flattens permissions into one rule per CIDR block, prefix list or peer group. The group function maps a
+// peer group to its ID; lost names the rules for which it returns "".
 func groupRules(permissions []*node, group func(peer *node) string) (all entries, lost []string) {
 	const at = "IpPermissions.1."
 	all = entries{}

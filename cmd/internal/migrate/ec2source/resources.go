@@ -16,7 +16,7 @@ import (
 type kind struct {
 	noun, tagType string
 	describe, set string // the action that lists the resources, and the element of its list
-	id, state     string // elements of a resource
+	id, state     string // XML elements that hold a resource's ID and state
 }
 
 var (
@@ -61,7 +61,7 @@ func (k kind) list(ctx context.Context, c cloud, p params) ([]*node, error) {
 	}), err
 }
 
-// get returns a resource once the resource is in no passing state.
+// get waits until a resource has left transitional states such as pending, and returns it.
 func (k kind) get(ctx context.Context, c cloud, id string) (n *node, err error) {
 	err = await(ctx, id, func() (bool, error) {
 		all, err := k.list(ctx, c, params{capitalize(k.id) + ".1": id})
@@ -157,7 +157,7 @@ func (m *migration) tagged(n int, k kind, original string) params {
 	}
 }
 
-// ensure returns have, or else creates the copy of an original by an action.
+// ensure returns the existing copy, have. If that is nil, it creates a tagged copy by calling action.
 func (m *migration) ensure(
 	ctx context.Context, k kind, original string, have *node, action string, p ...params,
 ) (*node, error) {
@@ -172,7 +172,7 @@ func (m *migration) ensure(
 	return k.get(ctx, m.to, id)
 }
 
-// entries are the rules or routes of a resource, each by a name for the report and as the parameters that create it.
+// entries holds a resource's rules or routes. It maps each one's name in the report to the parameters that create it.
 type entries map[string]params
 
 // syncEntries removes the entries that are not wanted, and then adds the missing entries. It returns the names of

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// stackName also keeps a source from choosing the path of a file.
+// stackName matches a valid stack name. Stack names become file names, so the check also prevents path traversal.
 var stackName = regexp.MustCompile(`^[a-zA-Z][-a-zA-Z0-9]{0,127}$`)
 
 // maxSavedBytes limits what a source can write to the local disk.
@@ -21,7 +21,7 @@ const maxSavedBytes = 256 << 20
 // the copied resources a second time.
 func (m *migration) stacks(ctx context.Context) {
 	all, err := m.from.cloudFormation.List(ctx, "DescribeStacks", "Stacks", nil)
-	if m.Stacks == "" { // the source need not have the service
+	if m.Stacks == "" { // ignore err: the source may lack CloudFormation
 		for _, st := range all {
 			m.run.Skip("stack", st.Text("StackName"), "save its template with --stacks")
 		}
@@ -49,7 +49,7 @@ func (m *migration) stacks(ctx context.Context) {
 	})
 }
 
-// parametersOf returns a file for the AWS CLI.
+// parametersOf returns a stack's parameters as a JSON file for the AWS CLI.
 func (m *migration) parametersOf(st *node) []byte {
 	type parameter struct{ ParameterKey, ParameterValue string }
 	all := []parameter{}

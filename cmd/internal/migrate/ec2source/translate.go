@@ -15,8 +15,8 @@ var (
 	accountID  = regexp.MustCompile(`[:"]\d{12}[:"]`)
 )
 
-// translate makes a policy of the source name the account, the region, the zones and the resources of the target. It
-// returns an error if the copy would allow more than the original. name is for the report.
+// translate rewrites a source policy to refer to the target's account, region, zones and resource IDs. It returns an
+// error if the copy would allow more than the original. name is for the report.
 func (m *migration) translate(name, text string, kind policy.Kind) (string, error) {
 	text = document(text)
 	if part := partialID.FindString(text); part != "" && strings.Contains(text, "ec2:") {

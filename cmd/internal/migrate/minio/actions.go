@@ -7,18 +7,18 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// action is an action of the target, with the actions that MinIO asks for in its place. The source is MinIO's
-// behaviour in its release of 2025-01-20.
+// action maps an S3 IAM action in the target to the action that MinIO checks for the same requests. The mapping follows
+// the behaviour of MinIO's 2025-01-20 release.
 type action struct {
 	name     string
-	asked    string // decides the same requests in MinIO
+	asked    string // the action that MinIO checks instead
 	onBucket bool
 	// implied means that MinIO grants this action implicitly with the permission in asked. It is false for features
 	// that MinIO lacks, where asked is only the closest permission.
 	implied bool
 }
 
-// actions returns all S3 actions that the target asks for.
+// actions returns all S3 actions that the target checks.
 func actions() (all []action) {
 	onBucket := false
 	add := func(asked string, implied bool, names string) {
@@ -73,50 +73,51 @@ func actions() (all []action) {
 	return all
 }
 
-// inMinIO reports whether patterns have an action as MinIO reads them.
+// inMinIO reports whether any pattern matches the action under MinIO's rules.
 func (l list) inMinIO(name string) bool {
 	return slices.ContainsFunc(l, func(p string) bool {
 		return policy.Matches(p, name) || p == "s3:GetObjectVersion" && name == "s3:GetObject"
 	})
 }
 
-// inTarget reports whether patterns have an action as the target reads them.
+// inTarget reports whether any pattern matches the action under the target's rules.
 func (l list) inTarget(name string) bool {
 	name = strings.ToLower(name)
 	return slices.ContainsFunc(l, func(p string) bool { return policy.Matches(strings.ToLower(p), name) })
 }
 
-// covers reports whether MinIO applies the statement when it asks for an action.
+// covers reports whether MinIO applies the statement when it checks the given action.
 func (s *statement) covers(asked string) bool {
 	return (len(s.Action) == 0 || s.Action.inMinIO(asked)) && !s.NotAction.inMinIO(asked)
 }
 
-// isObjectACL reports whether the action is about the ACL of an object, for which MinIO asks about the bucket.
+// isObjectACL reports whether a is an object ACL action. MinIO authorizes these against the bucket.
 func (a action) isObjectACL() bool { return !a.onBucket && strings.HasSuffix(a.name, "Acl") }
 
-// needs reports whether the translation of the statement must have an action.
+// needs reports whether the translated statement must include a. ofBucket is true for a bucket policy.
 func (s *statement) needs(a action, ofBucket bool) bool {
 	denies := s.Effect == deny
 	switch {
 	case ofBucket && a.isObjectACL():
 		return s.covers(a.name)
 	case ofBucket && strings.Contains(a.name, "Account") && !s.Action.inTarget(a.name):
-		return false // the policy of a bucket may not name it
+		return false // not valid in a bucket policy
 	case a.name == "s3:GetObjectVersionAttributes" && s.covers(a.name) != s.covers("s3:GetObjectVersion"):
-		return denies // MinIO asks for both
+		return denies // MinIO requires both actions
 	case a.name == "s3:ListBucketVersions", // MinIO accepts either
-		denies && (!a.implied || a.name == "s3:DeleteObjectVersion"): // and looks for no other Deny on versions
+		denies && (!a.implied || a.name == "s3:DeleteObjectVersion"): // MinIO checks no other version-specific Deny
 		return s.covers(a.asked) || s.covers(a.name)
 	}
 	return s.covers(a.asked) && (a.implied || s.covers(a.name))
 }
 
-// shorthands keep long lists of actions within the size of a policy.
+// shorthands are wildcard patterns that shorten long action lists to fit the policy size limit.
 const shorthands = `s3:* s3:Get* s3:Put* s3:Delete* s3:List* s3:*Bucket* s3:*Configuration s3:*Annotation* s3:*Tagging
 	s3:*Object*Tagging s3:*Object s3:*ObjectVersion s3:*Attributes s3:*Retention s3:*LegalHold s3:Replicate*
 	s3:GetBucket* s3:PutBucket* s3:Get*Configuration s3:Put*Configuration`
 
-// exactly returns patterns of S3 that match the actions of with and no others of all. It keeps the patterns that fit.
+// exactly returns patterns that match the actions in with and no other action in all. It reuses l's patterns where
+// possible.
 func (l list) exactly(with []string, all []action) (out list) {
 	if len(with) > 20 {
 		l = slices.Concat(l, strings.Fields(shorthands))

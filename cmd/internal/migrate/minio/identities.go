@@ -27,11 +27,12 @@ const (
 // callerCondition matches the conditions on keys that differ between a service account and the user that it becomes.
 var callerCondition = regexp.MustCompile(`(?i)"aws:username"|aws:principaltype`)
 
-// record holds the members of the entries in all files of export-iam but that of the policies.
+// record is an entry in any file of MinIO's export-iam archive except policies.json. Each file uses a subset of the
+// fields.
 type record struct {
 	SecretKey, Status string
 	Members           []string // members of a group
-	Policy            string   // policy of a mapping: names with commas between them
+	Policy            string   // comma-separated policy names of a user or group mapping
 
 	Parent        string // parent of a service account
 	SessionPolicy json.RawMessage
@@ -40,7 +41,7 @@ type record struct {
 
 func (r record) disabled() bool { return r.Status == "disabled" || r.Status == "off" }
 
-// translation is one call of Identities.
+// translation holds the state of one Identities call.
 type translation struct {
 	migrate.Identities
 	run       *migrate.Run
@@ -50,8 +51,8 @@ type translation struct {
 	inherited int // see maxInherited
 }
 
-// Identities translates the files of export-iam, by their names without the directory. MinIO's root, which is in no
-// file, becomes a user with all permissions in S3, unless rootUser is empty. Each service account becomes a user too.
+// Identities translates the files of MinIO's export-iam archive, keyed by base name. MinIO's root, which is in no file,
+// becomes a user with all permissions in S3, unless rootUser is empty. Each service account becomes a user too.
 func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPassword string) *migrate.Identities {
 	t := &translation{run: run, originals: builtInPolicies(), used: map[string]bool{}, users: map[string]migrate.User{}}
 	t.Policies, t.Groups = map[string]string{}, map[string][]string{}
@@ -100,7 +101,7 @@ func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPasswor
 	for name := range external {
 		run.Skip("user", name, "belongs to LDAP or OpenID; give the user a role")
 	}
-	// The keys may be those of an administrator, who has an entry.
+	// Add a root user, unless the given keys belong to an administrator who is already in the export.
 	if rootUser != "" && users[rootUser].SecretKey+accounts[rootUser].SecretKey == "" && !t.Partial {
 		t.users[rootUser] = migrate.User{
 			Name: rootUser, AccessKey: rootUser, SecretKey: rootPassword, Inline: map[string]string{"root": allOfS3},
@@ -119,7 +120,7 @@ func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPasswor
 	return &t.Identities
 }
 
-// decodeFile returns errors that quote nothing, because the files have secrets.
+// decodeFile decodes an exported JSON file. Its errors never quote the input, which contains secrets.
 func decodeFile(data []byte, into any) error {
 	if bytes.Count(data, []byte(",")) > 10*maxIdentities {
 		return errors.New("the file has too many entries")
@@ -138,7 +139,7 @@ func (t *translation) usePolicy(name string) {
 	document, notes, err := translatePolicy(t.originals[name], false)
 	if t.originals[name] == nil {
 		err = errors.New("is attached, but the source does not have it")
-	} else if len(document) > iam.MaxManagedBytes { // a dry run must find that, too
+	} else if len(document) > iam.MaxManagedBytes { // checked here so that a dry run reports it too
 		err = fmt.Errorf("its translation has more than %d bytes; split the policy", iam.MaxManagedBytes)
 	}
 	if err != nil {
@@ -210,7 +211,7 @@ func (t *translation) addServiceAccount(key string, a record) error {
 		slices.ContainsFunc(all, func(name string) bool { return callerCondition.MatchString(t.Policies[name]) }) {
 		return errors.New("a policy has a condition on the name or the type of the caller, which change in the target")
 	}
-	// In MinIO, the variable is the name of the parent.
+	// For a service account, MinIO expands ${aws:username} to the parent's name.
 	asParent := strings.NewReplacer(userName, a.Parent, userID, a.Parent)
 	if slices.ContainsFunc(all, func(name string) bool { return strings.Contains(t.Policies[name], userName) }) {
 		u.Groups, u.Policies = nil, nil

@@ -22,12 +22,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
-// MinIO serves the key a/b, but lists it in no call of S3 while the key a exists. The admin call inspect-data returns
+// MinIO serves the key a/b, but omits it from S3 listings while the key a exists. The admin call inspect-data returns
 // the files of the drives that match a pattern, and so finds the file xl.meta of such a hidden key.
 
 const (
 	maxInspections = 3
-	maxNameBytes   = 16 << 20 // maximum size of the keys that wait for the end of their directories
+	maxNameBytes   = 16 << 20 // limit on key names buffered until their directory is fully listed
 	// fixedDepth is how many levels are searched below names that MinIO would misread as patterns after "**".
 	fixedDepth = 6
 	journal    = "/xl.meta"
@@ -61,8 +61,8 @@ func (l *Live) inspect(
 	return readJournals(data, bucket, known)
 }
 
-// readJournals reads an archive of inspect-data. For each key, it returns what most drives say, or nil if the file is
-// damaged on all drives.
+// readJournals parses the xl.meta files in an inspect-data archive. For each key, it returns the versions on which most
+// drives agree, or nil if the file is corrupt on all drives.
 func readJournals(data []byte, bucket string, known func(string) bool) (map[string][]xl.Summary, error) {
 	archive, err := openArchive(data)
 	if err != nil {
@@ -121,8 +121,8 @@ func keyOf(path, bucket string, drives map[string]bool) string {
 	return ""
 }
 
-// parts returns the parts of a version. S3's calls are wrong for encrypted and compressed parts, and after a gap in the
-// numbers.
+// parts reads a version's parts from its xl.meta. MinIO's S3 API misreports parts that are encrypted or compressed, or
+// that follow a gap in the part numbers.
 func (l *Live) parts(ctx context.Context, bucket, key, id string) (parts []migrate.Part, err error) {
 	keys, err := l.inspect(ctx, bucket, escapeGlob(key), func(other string) bool { return other != key })
 	for _, v := range keys[key] {
@@ -140,7 +140,7 @@ type directory struct {
 	prefix         string
 	objects, below int      // keys directly in the directory, and deeper
 	names          []string // names of the objects, as far as memory allows
-	odd            bool     // see fixedDepth
+	odd            bool     // a key contains [ or \; see fixedDepth
 }
 
 // search finds the hidden keys of a bucket while the listing proceeds.
@@ -199,8 +199,9 @@ func (s *search) add(ctx context.Context, key string) {
 	}
 }
 
-// leave searches the innermost open directory. One pattern for all its objects also returns the files of its
-// subdirectories, so a directory with large subdirectories gets a request for each object.
+// leave pops the innermost open directory and searches below its objects for hidden keys. One pattern for all its
+// objects also returns the files of its subdirectories, so a directory with large subdirectories gets a request for
+// each object.
 func (s *search) leave(ctx context.Context) {
 	d := s.open[len(s.open)-1]
 	if s.open = s.open[:len(s.open)-1]; len(s.open) > 0 {
@@ -241,7 +242,7 @@ func (s *search) leave(ctx context.Context) {
 	})
 }
 
-// below emits the keys that were not listed below the directories that match a pattern.
+// below emits the hidden keys under the directories that match pattern.
 func (s *search) below(ctx context.Context, pattern string, odd bool) error {
 	patterns := []string{pattern + "/*?**"}
 	for depth := 1; odd && depth <= fixedDepth; depth++ {

@@ -18,7 +18,8 @@ const noRights = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action"
 // foreignKey matches the condition keys and variables whose values only MinIO has.
 var foreignKey = regexp.MustCompile(`(?i)("|\$\{)(jwt:|ldap:|svc:|aws:groups|aws:userid)`)
 
-// signedKey matches the keys of signed requests, to which MinIO applies no policy of a bucket.
+// signedKey matches condition keys that only signed requests have. MinIO does not apply bucket policies to signed
+// requests.
 var signedKey = regexp.MustCompile(`(?i)("|\$\{)(aws:username|s3:signature|s3:authtype)`)
 
 const (
@@ -26,7 +27,7 @@ const (
 	noBucket = "arn:aws:s3:::-"
 )
 
-// list is a member of a policy with one value or several. MinIO writes the values in a random order.
+// list is a policy element with one value or several. MinIO writes the values in a random order.
 type list []string
 
 func (l *list) UnmarshalJSON(data []byte) error {
@@ -37,7 +38,7 @@ func (l *list) UnmarshalJSON(data []byte) error {
 	err := json.Unmarshal(data, &values)
 	for _, v := range values {
 		text := string(v)
-		_ = json.Unmarshal(v, &text) // a number or a boolean is left unchanged written
+		_ = json.Unmarshal(v, &text) // a number or boolean keeps its JSON text
 		if string(v) != "null" {
 			*l = append(*l, text)
 		}
@@ -53,9 +54,9 @@ type statement struct {
 	Condition                                map[string]map[string]list `json:",omitempty"`
 }
 
-// translatePolicy returns the part of a policy that is about S3, or "" if there is no such part. The same words mean
-// other things in MinIO, so the result has other actions and resources: it allows no more and denies no less. notes
-// says what is omitted, and what differs.
+// translatePolicy translates the S3 statements of a MinIO policy, and returns "" if there are none. MinIO interprets
+// actions and resources differently from AWS, so they are rewritten to allow no more and deny no less. notes lists
+// omissions and differences. ofBucket is true for a bucket policy.
 func translatePolicy(original []byte, ofBucket bool) (document string, notes []string, err error) {
 	var p struct {
 		Version   string
@@ -129,7 +130,7 @@ func builtInPolicies() map[string]json.RawMessage {
 func (s *statement) foreign(ofBucket bool) bool {
 	for operator, keys := range s.Condition {
 		for key, values := range keys {
-			// For MinIO, these keys are empty where they are absent for S3.
+			// If a request lacks these keys, MinIO treats them as empty strings, while S3 treats them as absent.
 			if (key == "aws:Referer" || key == "aws:UserAgent" || key == "s3:versionid") && (operator == "Null" ||
 				slices.ContainsFunc(values, func(v string) bool { return strings.Trim(v, "*") == "" })) {
 				return true
@@ -137,7 +138,7 @@ func (s *statement) foreign(ofBucket bool) bool {
 		}
 	}
 	if s.hasKey(existingTag) && s.covers("s3:PutObject") && (ofBucket || s.hasKey(requestTag)) {
-		return true // byNewTags cannot be used
+		return true // onNewTags cannot be used
 	}
 	text, _ := json.Marshal(s) // s was decoded from JSON
 	return foreignKey.Match(text) || ofBucket && s.Effect != deny && signedKey.Match(text)

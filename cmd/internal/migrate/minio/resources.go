@@ -5,9 +5,11 @@ import (
 	"strings"
 )
 
-// The functions of this file turn one resource of MinIO into the resources that match the same in the target.
+// This file translates a MinIO policy's resource pattern into patterns that match the same buckets and objects in the
+// target.
 
-// objectsOf is for actions on objects. MinIO ignores a key's last slash when it compares with a literal resource.
+// objectsOf translates r for object actions. MinIO ignores a key's trailing slash when it compares with a literal
+// resource.
 func objectsOf(r string) list {
 	if strings.Contains(r, "/") && !strings.ContainsAny(r, "*?") && !strings.HasSuffix(r, "/") {
 		return list{r, r + "/"}
@@ -15,7 +17,7 @@ func objectsOf(r string) list {
 	return list{r}
 }
 
-// bucketsOf is for actions on buckets. MinIO matches the bucket b as "b/", so "b/*" matches it and "*b" does not.
+// bucketsOf translates r for bucket actions. MinIO matches the bucket b as "b/", so "b/*" matches it and "*b" does not.
 func bucketsOf(r string) (out list) {
 	stem := strings.TrimRight(r, "*")
 	if strings.HasSuffix(stem, "/") || strings.HasSuffix(stem, "?") {
@@ -27,7 +29,7 @@ func bucketsOf(r string) (out list) {
 	return slices.DeleteFunc(out, func(b string) bool { return strings.Contains(b, "/") || strings.HasSuffix(b, ":") })
 }
 
-// bothOf is for all actions, if the resource is not ambiguous.
+// bothOf translates r for both object and bucket actions. r must not be ambiguous.
 func bothOf(r string) list { return append(objectsOf(r), bucketsOf(r)...) }
 
 // contentsOf returns all objects of the buckets that a resource matches, if the resource is not ambiguous.
@@ -44,7 +46,7 @@ func ambiguous(r string) bool {
 	return strings.ContainsAny(strings.TrimRight(bucket, "*"), "*?")
 }
 
-// wholeBuckets reports whether the resources have all objects of each bucket that they mention.
+// wholeBuckets reports whether the resources cover all objects of each bucket that they mention.
 func (l list) wholeBuckets() bool {
 	return !slices.ContainsFunc(l, func(r string) bool {
 		bucket, _, _ := strings.Cut(r, "/")

@@ -26,12 +26,13 @@ const (
 	onBoth part = iota
 	onObjects
 	onBuckets
-	onContents     // ACLs of objects
-	onEverything   // the same in a Deny with ambiguous resources
+	onContents     // object ACL actions
+	onEverything   // object ACL actions in a Deny with ambiguous resources
 	outsideUploads // a Deny of actions on tags
 	leftOut
 )
 
+// partOf decides which of the statements that s is split into gets action a, or returns leftOut.
 func (s *statement) partOf(a action, ofBucket bool) part {
 	resources := slices.Concat(s.Resource, s.NotResource)
 	unclear := slices.ContainsFunc(resources, ambiguous)
@@ -104,8 +105,8 @@ func (s *statement) require(operator, key string, values ...string) {
 	s.Condition = condition
 }
 
-// forAnonymous restricts the translated statements of a bucket to unsigned requests, as MinIO does. It also denies the
-// calls that no right on an object allows to such requests in MinIO.
+// forAnonymous restricts a translated bucket policy to unsigned requests, as MinIO does. It also denies the object ACL
+// and retention actions that MinIO never grants to such requests through an object permission.
 func forAnonymous(all []statement) []statement {
 	never := list{
 		"s3:GetObjectAcl", "s3:GetObjectVersionAcl", "s3:PutObjectAcl", "s3:PutObjectVersionAcl",
@@ -136,7 +137,7 @@ func (s *statement) hasKey(prefix string) bool {
 	return false
 }
 
-// separates reports whether the statement may leave a key with the first action and without the second.
+// separates reports whether the statement can leave a caller with the action has but without the action lacks.
 func (s *statement) separates(has, lacks string) bool {
 	if s.Effect == deny {
 		has, lacks = lacks, has
@@ -150,7 +151,7 @@ func (s *statement) needsUploadTagging() bool {
 		(s.separates("s3:PutObject", "s3:PutObjectTagging") || s.separates("s3:GetObject", "s3:GetObjectTagging"))
 }
 
-// differences names the calls that the translation of the statement may decide otherwise than MinIO. Another statement
+// differences describes the calls that the translated statement may authorize differently from MinIO. Another statement
 // may still allow such a call.
 func (s *statement) differences(ofBucket bool) (notes []string) {
 	note := func(applies bool, text string) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// readsWithoutTags are the calls for which MinIO asks for s3:GetObject without the object's tags. A rename counts as a
+// readsWithoutTags are the calls for which MinIO evaluates s3:GetObject without the object's tags. A rename counts as a
 // copy.
 var readsWithoutTags = [...]string{
 	"CopyObject", "GetObjectAttributes", "RenameObject", "SelectObjectContent", "UploadPartCopy",

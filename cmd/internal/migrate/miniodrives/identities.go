@@ -104,7 +104,8 @@ func (e export) add(name string, document []byte) (err error) {
 	return nil
 }
 
-// addUnreadable stands in for a file that may have held a Deny, so that no user gains permissions by migrating.
+// addUnreadable adds a placeholder for an unreadable file. The file may have held a Deny, so the placeholder causes the
+// affected users to be skipped rather than gain permissions.
 func (e export) addUnreadable(name string) {
 	switch kind, _, _ := strings.Cut(name, "/"); kind {
 	case "policydb": // skips the user, or the members of the group
@@ -121,7 +122,8 @@ type credentials struct {
 	Groups, Expiration                          json.RawMessage
 }
 
-// serviceAccount fails if the token, which has the policy that limits the account, cannot be read.
+// serviceAccount returns the export entry for a service account. It fails if the session token is unreadable, because
+// the token holds the policy that restricts the account.
 func (c credentials) serviceAccount(accessKey string) (map[string]any, error) {
 	_, rest, _ := strings.Cut(c.SessionToken, ".")
 	payload, _, _ := strings.Cut(rest, ".")

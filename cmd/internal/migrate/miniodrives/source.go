@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/xl"
 )
 
-// maxWaiting is the memory that a key may hold on to while it waits for its turn.
+// maxWaiting is the number of bytes that a queued key may keep in memory.
 const maxWaiting = 128 << 10
 
 // Config holds the drives, and what MinIO takes from its environment. Only Drives is required.

@@ -28,7 +28,7 @@ const (
 // Params are the parameters of a request. An empty value is not sent, except that of a tag.
 type Params map[string]string
 
-// Error is a refusal by the service.
+// Error is an error response from the service.
 type Error struct {
 	Code, Message string
 	Status        int
@@ -46,7 +46,7 @@ func (e *Error) throttled() bool {
 	return strings.Contains(e.Code, "Throttl") || e.Code == "RequestLimitExceeded" || e.Code == "SlowDown"
 }
 
-// Code returns the code of a refusal, or "".
+// Code returns the service's error code in err, or "".
 func Code(err error) string {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Code
@@ -68,8 +68,7 @@ func Static(endpoint, region, accessKey, secretKey string) aws.Config {
 	}
 }
 
-// Call performs an action, and returns the element that has the members of the result. The error is ErrMalformed
-// or that of [Client.Open].
+// Call performs an action and returns its result element. It fails with ErrMalformed or an error from [Client.Open].
 func (c *Client) Call(ctx context.Context, action string, p Params) (*Node, error) {
 	form := url.Values{"Action": {action}, "Version": {c.Version}}
 	for name, value := range p {
@@ -92,7 +91,7 @@ func (c *Client) Call(ctx context.Context, action string, p Params) (*Node, erro
 	return cmp.Or(n.At(action+"Result"), n), nil
 }
 
-// List returns the members of the list with a path, from all pages of an action's result.
+// List calls a paginated action and returns the items at path from all pages.
 func (c *Client) List(ctx context.Context, action, path string, p Params) (all []*Node, err error) {
 	page := Params{}
 	maps.Copy(page, p)

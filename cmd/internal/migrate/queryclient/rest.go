@@ -57,7 +57,7 @@ func (c *Client) Fetch(
 // refusal reads an error in XML or JSON, and closes the response.
 func refusal(response *http.Response) *Error {
 	defer response.Body.Close()
-	// If the body is of no use, the status remains.
+	// If the body cannot be parsed, fall back to the HTTP status.
 	text, _ := io.ReadAll(io.LimitReader(response.Body, 64<<10))
 	n, _ := Parse(bytes.NewReader(text))
 	var fromJSON struct{ Message string }
@@ -115,7 +115,8 @@ func (b *watchedBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// sign signs with Version 4. Under Eucalyptus's path of S3 it signs a plain GET with Version 2, as euca2ools does.
+// sign signs r with Signature Version 4. For Eucalyptus's S3 service path it signs a plain GET with Version 2, as
+// euca2ools does.
 func (c *Client) sign(r *http.Request, body []byte) error {
 	keys, err := c.Config.Credentials.Retrieve(r.Context())
 	if err != nil {

@@ -1,7 +1,7 @@
 // Package s3client sends signed requests to an S3 endpoint, and returns the responses as they are.
 //
 // A migration needs the exact headers and documents, which the types of an SDK would filter. The endpoint is not
-// trusted: headers, documents and silence are limited, and redirects are not followed. The package does not repeat
+// trusted: headers, documents and idle time are limited, and redirects are not followed. The package does not retry
 // requests.
 package s3client
 
@@ -45,8 +45,8 @@ var ErrNetwork = errors.New("the connection has failed")
 // ErrNoKeys is wrapped by the error of a LoadConfig that finds no keys.
 var ErrNoKeys = errors.New("no keys")
 
-// LoadConfig returns the settings for an endpoint. The keys are those of the profile, else the given keys, else those
-// that AWS's tools would use. An empty region is that of AWS's tools.
+// LoadConfig returns the AWS configuration for an endpoint. Credentials come from the profile, else the given keys,
+// else the SDK's default chain. An empty region selects the SDK's default.
 func LoadConfig(ctx context.Context, endpoint, profile, region, accessKey, secretKey string) (aws.Config, error) {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.RawQuery != "" {
@@ -69,7 +69,7 @@ func LoadConfig(ctx context.Context, endpoint, profile, region, accessKey, secre
 	return cfg, err
 }
 
-// Client calls one endpoint, with the bucket in the path. It is safe for concurrent use.
+// Client calls one endpoint, using path-style addressing. It is safe for concurrent use.
 type Client struct {
 	cfg       aws.Config
 	signer    *v4.Signer
@@ -181,7 +181,7 @@ func (c *Client) Read(ctx context.Context, r Request, limit int64) ([]byte, erro
 	return data, err
 }
 
-// watchedBody ends a response whose server has gone silent.
+// watchedBody cancels the request if a read stalls for maxSilence.
 type watchedBody struct {
 	body   io.ReadCloser
 	cancel context.CancelFunc

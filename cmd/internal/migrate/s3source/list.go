@@ -34,7 +34,7 @@ type entry struct {
 
 func (e *entry) marker() bool { return e.XMLName.Local == "DeleteMarker" }
 
-// modified returns the zero time for a malformed time, so that only this version is refused.
+// modified parses LastModified. It returns the zero time if that is malformed, so that only this version is rejected.
 func (e *entry) modified() time.Time {
 	t, _ := time.Parse(time.RFC3339, e.LastModified)
 	return t
@@ -65,7 +65,7 @@ func (p *listing) normalize() error {
 	for _, e := range p.Entries {
 		unescape(&e.Key)
 		if len(e.ETag) > maxETag {
-			e.ETag = "" // the headers of the version decide
+			e.ETag = "" // use the ETag from the object's headers instead
 		}
 	}
 	unescape(&p.NextKeyMarker)
@@ -79,7 +79,7 @@ type lister struct {
 	versioned bool
 	emit      func(migrate.Key) error
 	seen      migrate.KeySet
-	waiting   int // see maxSiblings; of all levels of the recursion
+	waiting   int // prefixes queued for siblings, across all recursion levels
 }
 
 // List implements migrate.Source.
@@ -234,7 +234,7 @@ func (l *lister) key(entries []*entry) error {
 }
 
 // sortVersions puts the newest version first. Times are coarse, and a multipart upload has the time of its start, so
-// the order of the listing counts unless the times of other versions contradict it.
+// the listing order is kept unless the times of other versions contradict it.
 func sortVersions(entries []*entry) {
 	if len(entries) == 1 {
 		return
@@ -244,7 +244,7 @@ func sortVersions(entries []*entry) {
 	if !slices.IsSortedFunc(exact, newer) {
 		slices.SortStableFunc(entries, newer)
 	}
-	// In SeaweedFS, a version from before versioning stays the latest beside the real one.
+	// SeaweedFS marks a null version from before versioning as latest, in addition to the real latest version.
 	i := slices.IndexFunc(entries, func(e *entry) bool { return e.IsLatest && e.ID != "null" })
 	if i < 0 {
 		i = max(0, slices.IndexFunc(entries, func(e *entry) bool { return e.IsLatest }))

@@ -32,7 +32,7 @@ func (v version) request(method string, subresource ...string) s3client.Request 
 	return r
 }
 
-// Readable returns v with its function Open. etag is what the listing says, or "".
+// Readable returns v with its Open function set. etag is the ETag from the listing, or "".
 func (s *Source) Readable(bucket, key string, v migrate.Version, etag string) migrate.Version {
 	name, size := version{bucket, key, v.ID}, v.Size
 	v.Open = func(ctx context.Context, body bool) (*migrate.Object, error) {
@@ -50,14 +50,15 @@ func (s *Source) Readable(bucket, key string, v migrate.Version, etag string) mi
 }
 
 func (s *Source) open(ctx context.Context, v version, body bool, etag string, size int64) (*migrate.Object, error) {
-	// Finding the parts may take thousands of requests, for which an open body would not wait.
+	// Open the body now only for single-part objects. Finding parts may take thousands of requests, during which an
+	// open body would time out.
 	early := body && etag != "" && partsIn(etag) == 0
 	o, err := s.read(ctx, v, early)
 	if err != nil {
 		return nil, err
 	}
 	if etag != "" && etag != o.ETag && size > 0 && !o.OpaqueETag && (v.id == "" || v.id == "null") {
-		err = migrate.ErrChanged // the time in the listing is that of another object
+		err = migrate.ErrChanged // the object was overwritten after it was listed
 	} else {
 		err = s.complete(ctx, v, o)
 	}
@@ -99,7 +100,7 @@ func (s *Source) read(ctx context.Context, v version, body bool) (*migrate.Objec
 	return o, nil
 }
 
-// complete adds what needs further requests.
+// complete fills in the attributes of o that need additional requests, such as tags.
 func (s *Source) complete(ctx context.Context, v version, o *migrate.Object) (err error) {
 	count := o.Header.Get("X-Amz-Tagging-Count")
 	if count != "0" && (count != "" || !s.MinIO && !s.noTags.Load()) {
@@ -161,7 +162,8 @@ func partsIn(etag string) int {
 	return 0
 }
 
-// parts returns n parts whose sizes add up, or nil. Each way to ask is wrong in some store.
+// parts returns a version's n parts, or nil if it cannot find parts whose sizes add up to size. It tries several APIs,
+// because each is broken in some S3 implementation.
 func (s *Source) parts(ctx context.Context, v version, n int, size int64) ([]migrate.Part, error) {
 	ways := []func() ([]migrate.Part, error){
 		func() ([]migrate.Part, error) { return s.attributes(ctx, v, n) },
@@ -188,7 +190,7 @@ func (s *Source) parts(ctx context.Context, v version, n int, size int64) ([]mig
 	return nil, transient
 }
 
-// attributes asks by GetObjectAttributes.
+// attributes lists the parts with GetObjectAttributes.
 func (s *Source) attributes(ctx context.Context, v version, n int) (parts []migrate.Part, err error) {
 	for after := 0; len(parts) < n && !s.noAttributes.Load(); after = parts[len(parts)-1].Number {
 		var out struct {
@@ -204,7 +206,7 @@ func (s *Source) attributes(ctx context.Context, v version, n int) (parts []migr
 		}
 		err := s.get(ctx, r, maxDocument, &out)
 		if unsupported(err) || err != nil && s3client.Status(err) == 0 && !migrate.Transient(err) {
-			s.noAttributes.Store(true) // Garage sends the object
+			s.noAttributes.Store(true) // Garage ignores ?attributes and returns the object
 		}
 		if err != nil || len(out.Parts) == 0 || out.Parts[0].Number <= after {
 			return nil, err

@@ -1,7 +1,7 @@
 // Package s3source reads the buckets of any S3 endpoint for a migration.
 //
-// It sends only GET and HEAD. Stores differ from S3 in what they list and in what they say about parts, so the package
-// checks one kind of response against another instead of trusting a product's name.
+// It sends only GET and HEAD. S3 implementations differ in how they list keys and report parts, so the package
+// cross-checks responses instead of relying on a product's name.
 package s3source
 
 import (
@@ -46,7 +46,7 @@ func decode(data []byte, out any) error {
 	return xml.Unmarshal(data, out)
 }
 
-// get decodes the response to a request, which it does not repeat.
+// get sends a request once and decodes the XML response.
 func (s *Source) get(ctx context.Context, r s3client.Request, limit int64, out any) error {
 	data, err := s.Client.Read(ctx, r, limit)
 	if err != nil {
@@ -55,7 +55,7 @@ func (s *Source) get(ctx context.Context, r s3client.Request, limit int64, out a
 	return decode(data, out)
 }
 
-// page is get for a listing, and repeats the request after an error that may pass.
+// page is like get for a listing page, and retries transient errors.
 func (s *Source) page(ctx context.Context, bucket string, query url.Values, out any) error {
 	_, err := migrate.Retry(ctx, func() (any, error) {
 		return nil, s.get(ctx, s3client.Request{Path: bucket, Query: query}, maxPage, out)

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	timeout     = time.Minute // without a byte from the server
+	timeout     = time.Minute // longest wait for data from the server
 	attempts    = 4
 	maxDocument = 8 << 20 // bytes of a listing, a manifest or a token's catalogue
 	maxItems    = 10_000  // per listing or a manifest
@@ -34,10 +34,11 @@ type client struct {
 	transport http.RoundTripper
 
 	mu   sync.Mutex
-	auth *openstack.Connection // only signs in: its listings know neither versions nor limits
+	auth *openstack.Connection // used only to authenticate: the library's listings support neither versions nor limits
 }
 
-// session returns the URL of the account and a token other than refused.
+// session returns the account URL and a token. It authenticates again if the current token equals refused, a token that
+// the server has rejected.
 func (c *client) session(ctx context.Context, refused string) (account, token string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -49,7 +50,8 @@ func (c *client) session(ctx context.Context, refused string) (account, token st
 	return strings.TrimSuffix(c.auth.StorageUrl, "/"), c.auth.AuthToken, err
 }
 
-// authTransport limits what the library reads, and keeps it from taking the password to another address.
+// authTransport limits the response size for the Swift library, and disables redirects so that the password is never
+// sent to another address.
 type authTransport struct{ http.RoundTripper }
 
 func (t authTransport) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -99,7 +101,7 @@ func (b *watchedBody) Close() error {
 // resource names the account, a container, an object or a version.
 type resource struct{ container, object, version string }
 
-// do returns a successful response, or an error such as errNotFound. It repeats requests that fail for the moment.
+// do returns a successful response, or an error such as errNotFound. It retries transient failures.
 func (c *client) do(ctx context.Context, method string, r resource, query url.Values) (resp *http.Response, err error) {
 	var u url.URL
 	for _, name := range []string{r.container, r.object} {
@@ -131,9 +133,9 @@ func (c *client) try(ctx context.Context, method, target string, refused *string
 	if err != nil {
 		return nil, err
 	}
-	// Without X-Newest, any replica responds, and the last run could copy what was overwritten.
+	// Without X-Newest, a stale replica may respond, and the final run could copy overwritten data.
 	req.Header = http.Header{"X-Auth-Token": {token}, "X-Newest": {"true"}}
-	// Swift may send the end of a chunked body after the headers of a container, which spoils the connection.
+	// Swift may send a stray final chunk after a container's HEAD response, so the connection cannot be reused.
 	req.Close = method == http.MethodHead && strings.Count(target, "/") < 2
 	resp, err := roundTrip(c.transport, req)
 	if err != nil || resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusNoContent {
@@ -219,7 +221,8 @@ func (c *client) list(ctx context.Context, container, prefix string, versions bo
 			if len(it.Name) > 8*maxName || len(it.Version) > 64 {
 				return fmt.Errorf("the listing has an impossible name after %q", last.Name)
 			}
-			// The null version comes first, and "null" is greater than any time.
+			// Version IDs are timestamps in descending order. The null version comes first, and "null" sorts above any
+			// timestamp.
 			if it.Name == "" || it.Name < last.Name ||
 				it.Name == last.Name && (!versions || it.Version >= last.Version) {
 				return fmt.Errorf("the listing does not advance after %q", last.Name)

@@ -23,7 +23,7 @@ const (
 	markerType   = "application/x-deleted"
 	maxName      = 1024
 	maxVersions  = 50_000 // per key
-	manyVersions = 1000   // only one key with more is in memory at a time
+	manyVersions = 1000   // keys with more versions are loaded one at a time
 	inspectors   = 16     // keys whose headers are read at once
 )
 
@@ -34,8 +34,8 @@ type container struct {
 	*client
 	run       *migrate.Run
 	name      string
-	versioned bool   // Swift keeps the versions itself
-	archive   string // or the container that has the older versions
+	versioned bool   // uses Swift's native versioning
+	archive   string // with legacy versioning, the container that holds the older versions
 	documents map[string][]byte
 	publicACL string // X-Container-Read, if that has become a policy
 
@@ -43,7 +43,7 @@ type container struct {
 	expiries map[string]bool // days on which objects expire
 }
 
-// stored is a version, and where Swift has the version.
+// stored is a version and its location in Swift.
 type stored struct {
 	migrate.Version
 	at resource
@@ -125,7 +125,7 @@ func (c *container) versions(
 		}
 	}
 	if c.archive != "" {
-		if (current == "") != (listed == nil) { // the key belongs to the other listing
+		if (current == "") != (listed == nil) { // List's other pass (container or archive) handles this key
 			return nil, nil
 		}
 		listed, err = c.archived(ctx, key, current, grown)

@@ -23,7 +23,8 @@ import (
 // content, and refuse the download.
 const largeSuffix = "-1"
 
-// inspect sets the size and the method Open of a version. With keep, Open needs no request for the headers alone.
+// inspect reads a version's headers and sets its Size and Open. If keep is true the headers are cached, so that Open
+// sends a request only for the body.
 func (c *container) inspect(ctx context.Context, v *stored, keep bool) error {
 	if v.Marker {
 		return nil
@@ -94,8 +95,8 @@ func (c *container) open(ctx context.Context, at resource, body bool) (*migrate.
 	return o, nil
 }
 
-// checkOrigin rejects a symlink or a dynamic large object of a public container unless its content is as public. Swift
-// asks the ACL of the content at each read, so any writer of the container may point at what only the owner can read.
+// checkOrigin rejects a symlink or dynamic large object in a public container if it points at less public content.
+// Swift checks the content's own ACL on each read, so any writer can point at private data, which a copy would expose.
 func (c *container) checkOrigin(ctx context.Context, h http.Header) error {
 	check := func(name string) error {
 		if name == c.name {
@@ -203,7 +204,8 @@ func unescape(name string) string {
 	return name
 }
 
-// segmentVerifier fails before the end of a large object unless the MD5 of the segments' MD5s is the ETag.
+// segmentVerifier checks, while a large object is read, that the MD5 of the segment MD5s equals the ETag. On a mismatch
+// the last read fails.
 type segmentVerifier struct {
 	io.ReadCloser
 	sizes          []int64 // what is left of each segment
@@ -228,7 +230,7 @@ func (v *segmentVerifier) Read(p []byte) (int, error) {
 	if len(rest) > 0 || ended && hex.EncodeToString(v.total.Sum(nil)) != v.want {
 		return 0, errors.New("the segments do not match the ETag of the large object")
 	}
-	if errors.Is(err, migrate.ErrTransient) { // Swift has no other way to report that in the middle of a body
+	if errors.Is(err, migrate.ErrTransient) { // mid-body, Swift can report a bad segment only by disconnecting
 		err = fmt.Errorf("%w; a segment may be missing or changed", err)
 	}
 	return n, err

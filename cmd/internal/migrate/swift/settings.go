@@ -16,7 +16,7 @@ import (
 
 const (
 	metaPrefix = "X-Container-Meta-"
-	expiryTag  = "swift-expires" // has the day at whose start a lifecycle rule deletes the object
+	expiryTag  = "swift-expires" // its value is the date on which a lifecycle rule deletes the object
 	maxRules   = 1000
 	noTempURL  = "temporary URLs stop working; use presigned URLs"
 	noUsers    = "Swift's API exposes neither users nor their secrets; create a user with a policy for "
@@ -111,7 +111,7 @@ func (c *container) translate(bucket string, h http.Header) migrate.Settings {
 	}
 }
 
-// setTags makes tags of the metadata that is not a setting.
+// setTags converts container metadata to bucket tags, except for metadata that configures a Swift feature.
 func (c *container) setTags(h http.Header) {
 	var tags []tagging.Tag
 	var elements []string
@@ -140,8 +140,8 @@ func (c *container) setTags(h http.Header) {
 	}
 }
 
-// setPolicy translates the ACL for reading. The last referrer that matches decides in Swift, so each referrer that is
-// allowed gets a statement that excepts the referrers that are denied after it.
+// setPolicy translates the container's read ACL into a bucket policy. In Swift the last matching referrer wins, so the
+// statement for each allowed referrer excludes the referrers denied after it.
 func (c *container) setPolicy(bucket, acl string) {
 	const maxGrants = 200
 	grants := strings.FieldsFunc(acl, func(r rune) bool { return r == ',' })

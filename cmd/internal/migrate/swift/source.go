@@ -1,7 +1,8 @@
 // Package swift makes an account of OpenStack Swift a source of a migration, by Swift's own API.
 //
 // After signing in, the package sends only GET and HEAD requests. The server is not trusted: responses have limits of
-// size and time, and no redirect is followed. The package needs the owner of the account, from whom no ACL is hidden.
+// size and time, and no redirect is followed. The package needs the account owner's credentials, so that it can see
+// every ACL.
 package swift
 
 import (
@@ -39,8 +40,8 @@ type Source struct {
 	current  atomic.Pointer[container] // the container from the latest call of Settings
 }
 
-// Open signs in at the address, with the variables of Swift's command line client. If there is only OS_AUTH_TOKEN, the
-// address belongs to the account.
+// Open authenticates at address, using the Swift CLI's environment variables. If only OS_AUTH_TOKEN is set, address is
+// the account's storage URL.
 func Open(ctx context.Context, address string, getenv func(string) string) (*Source, error) {
 	transport := &http.Transport{
 		Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 64, IdleConnTimeout: timeout / 2,

@@ -34,8 +34,8 @@ type Content struct {
 	key []byte
 }
 
-// Content decrypts the metadata of a version that is not a delete marker. It fails if the key is not at hand, or if the
-// object data is at a remote tier.
+// Content decrypts the metadata of a version that is not a delete marker. It fails if the encryption key is
+// unavailable, or if the object data is at a remote tier.
 func (v *Version) Content() (*Content, error) {
 	if v.meta[internal+"transition-status"] == "complete" &&
 		!strings.Contains(v.meta["x-amz-restore"], `ongoing-request="false"`) {

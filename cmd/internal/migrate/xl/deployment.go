@@ -28,14 +28,15 @@ var ErrUnreadable = errors.New("too few intact drives")
 type Config struct {
 	Drives []string // directories, in any order
 	KMSKey string   // the value of MINIO_KMS_SECRET_KEY, or ""
-	// Damaged is called, concurrently, for a file that is omitted. Other drives may make up for the file.
+	// Damaged is called, concurrently, for each unreadable or corrupt file. Its data may still be recoverable from
+	// other drives.
 	Damaged func(path string, err error)
 }
 
 // Deployment is the drives of one MinIO server or cluster. It is safe for concurrent use.
 type Deployment struct {
 	ID      string
-	Missing []string // for people: the drives that are absent or unusable
+	Missing []string // descriptions of the absent or unusable drives
 
 	plain   bool // the format "fs", in which objects are plain files
 	drives  []*drive

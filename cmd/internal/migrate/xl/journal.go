@@ -24,7 +24,8 @@ const (
 	maxVersions  = 100_000
 )
 
-// smallJournal is the size up to which an xl.meta is read at once, with its inline data.
+// smallJournal is the size up to which an xl.meta, MinIO's per-key version list, is read whole, including its inline
+// data.
 const smallJournal = 8 << 10
 
 // Kinds of entries.
@@ -38,14 +39,14 @@ const internal = "x-minio-internal-"
 
 var errTooManyVersions = errors.New("the versions of the key take more than 32 MiB of memory")
 
-// identity is what all drives agree on for one write.
+// identity identifies one write of a version. Its fields are the same on every drive.
 type identity struct {
 	kind, time          int64
 	id, dataDir         uuid.UUID
-	data, parity, block int64 // numbers of shards, and the bytes that are coded together
+	data, parity, block int64 // data and parity shard counts, and the erasure block size
 }
 
-// entry is a version as one drive has it.
+// entry is one drive's record of a version.
 type entry struct {
 	identity
 	index  int64 // index of this drive's shard, from 1
@@ -54,7 +55,7 @@ type entry struct {
 	inline extent
 }
 
-// extent is the place of a shard in an xl.meta. The offset 0 means that the shard is in files.
+// extent locates an inline shard within an xl.meta. Offset 0 means that the shard is stored in separate part files.
 type extent struct {
 	offset, length int64
 	content        []byte // nil if the xl.meta is large

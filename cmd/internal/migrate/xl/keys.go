@@ -75,7 +75,7 @@ func (m masterKey) dataKey(name string, sealed []byte, context map[string]string
 	if err != nil {
 		return nil, err
 	}
-	text, _ := json.Marshal(context) // strings always have a form in JSON
+	text, _ := json.Marshal(context) // encoding strings cannot fail
 	bound := string(text)
 	if strings.Contains(bound, `\`) { // MinIO writes two control characters in the long form
 		bound = strings.NewReplacer(`\\`, `\\`, `\b`, `\u0008`, `\f`, `\u000c`).Replace(bound)

@@ -24,15 +24,15 @@ type Object struct {
 	Err      error      // why some or all versions are missing
 	Memory   int        // an estimate of the bytes that the Object takes
 
-	variants []*Version // also those that too few drives have
+	variants []*Version // all versions seen on any drive, including those without a quorum
 }
 
-// Summary is what an xl.meta says about a version without any key.
+// Summary is the part of a version's xl.meta record that can be read without an encryption key.
 type Summary struct {
 	ID           string // a UUID, or "null"
 	Modified     time.Time
 	DeleteMarker bool
-	Parts        []Part // one for an object that was uploaded at once
+	Parts        []Part // a single part unless the upload was multipart
 }
 
 // Part is a part of an object.
@@ -100,13 +100,13 @@ func (e *entry) summary() Summary {
 	return s
 }
 
-// write identifies the shards that belong together.
+// write identifies one write of a version to one erasure set. Only shards from the same write can be decoded together.
 type write struct {
 	identity
 	set *set
 }
 
-// readObject merges what the drives have in the directory dir of a bucket.
+// readObject reads the xl.meta in a key's directory, dir, on each drive, and merges them into one Object.
 func (d *Deployment) readObject(at []location, bucket, dir string, damaged func(string, error)) *Object {
 	o := &Object{Key: dir}
 	if name, ok := strings.CutSuffix(dir, slashSuffix); ok {
@@ -142,8 +142,8 @@ func (d *Deployment) readObject(at []location, bucket, dir string, damaged func(
 	return o
 }
 
-// add counts the entries of a drive. A write has several variants if a drive has missed a change of its tags or its
-// lock. The first variant collects the shards.
+// add records one drive's entries as votes in writes. A write has several metadata variants if a drive missed an update
+// to its tags or Object Lock. All shards are collected in the first variant.
 func (o *Object) add(writes map[write][]*Version, template *Version, dr *drive, entries []entry) error {
 	for _, e := range entries {
 		w, s := write{e.identity, dr.set}, e.summary()
@@ -170,7 +170,8 @@ func (o *Object) add(writes map[write][]*Version, template *Version, dr *drive, 
 	return nil
 }
 
-// elect sets Versions to the newest write of each ID that enough drives have.
+// elect sets Versions to the newest write of each version ID that is on a quorum of drives, using the metadata variant
+// with the most votes.
 func (o *Object) elect(writes map[write][]*Version) {
 	firsts := slices.DeleteFunc(slices.Clone(o.variants), func(v *Version) bool { return v.shards == nil })
 	slices.SortStableFunc(firsts, func(a, b *Version) int {
@@ -182,7 +183,8 @@ func (o *Object) elect(writes map[write][]*Version) {
 		v := slices.MaxFunc(writes[write{first.identity, set}], func(a, b *Version) int { return a.votes - b.votes })
 		v.shards = first.shards
 		slices.SortStableFunc(v.shards, func(a, b shard) int { return a.index - b.index })
-		// Half of the set is needed for a delete marker too, and whatever parity a drive claims.
+		// The quorum is at least half of the erasure set, even for delete markers and regardless of the parity that a
+		// drive claims.
 		switch need := max(int(v.data), (len(set.ids)+1)/2); {
 		case elected[v.id], purged(v.meta):
 		case v.kind == kindLegacy:

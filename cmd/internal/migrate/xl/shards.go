@@ -17,21 +17,21 @@ import (
 const hashKey = "\x4b\xe7\x34\xfa\x8e\x23\x8a\xcd\x26\x3e\x83\xe6\xbb\x96\x85\x52" +
 	"\x04\x0f\x93\x5d\xa3\x9f\x44\x14\x97\xe0\x9d\x13\x22\xde\x36\xa0"
 
-// shard is what one drive has of a version.
+// shard is one drive's erasure-coded share of a version.
 type shard struct {
 	drive  *drive
 	index  int // from 0; the data shards come first
 	inline extent
 }
 
-// shardReader reads the stored bytes of a part, block by block. It verifies every piece, and computes the pieces that
-// are missing or damaged from the parity.
+// shardReader reads the stored bytes of a part, block by block. Each shard holds one piece of every block. The reader
+// verifies each piece's checksum, and computes the pieces that are missing or damaged from the parity.
 type shardReader struct {
 	v        *Version
 	part     Part
 	block    int64      // number of the next block
 	files    []*os.File // by position in v.shards; opened at first use
-	reported []bool     // likewise
+	reported []bool     // shards already reported as damaged
 	buffers  [][]byte   // by index of the shard
 	pending  [][]byte   // the rest of the current block
 }
@@ -149,7 +149,7 @@ func (r *shardReader) Close() (err error) {
 	return err
 }
 
-// reconstruct computes the empty pieces among the first data pieces.
+// reconstruct rebuilds the missing entries of pieces[:data] from parity.
 func (d *Deployment) reconstruct(pieces [][]byte, data int) error {
 	shape := [2]int{data, len(pieces) - data}
 	code, ok := d.codes.Load(shape)

@@ -39,7 +39,7 @@ func closeAll(all []location) {
 	}
 }
 
-// descend opens a directory on the drives that have it. err is the last failure of another kind than absence.
+// descend opens a directory on the drives that have it. err is the last failure other than fs.ErrNotExist.
 func descend(from []location, name string, damaged func(string, error)) (to []location, err error) {
 	for _, l := range from {
 		dir, failure := openDir(l.dir, name)
@@ -155,7 +155,7 @@ func (w *walker) enter(parent []location, name, dir string) {
 		}
 		listed = append(listed, l)
 	}
-	// A set makes up for a drive that has failed only if half of its drives were listed.
+	// After a drive error, the listing counts as complete only if at least half of each erasure set was listed.
 	if failure != nil && slices.ContainsFunc(parent, func(p location) bool {
 		others := slices.DeleteFunc(slices.Clone(at), func(l location) bool { return l.drive.set != p.drive.set })
 		return 2*len(others) < len(p.drive.set.ids)
@@ -164,8 +164,8 @@ func (w *walker) enter(parent []location, name, dir string) {
 	}
 }
 
-// handle visits an entry of the directory at, unless a drive that was listed before has the entry too. To ask those
-// drives takes no memory, unlike a set of the names.
+// handle visits directory entry e, unless one of the already listed drives has it too. Checking those drives with stat
+// avoids keeping a set of names in memory.
 func (w *walker) handle(at, listed []location, e fs.DirEntry, dir string, children *sync.WaitGroup) {
 	name, regular := e.Name(), e.Type().IsRegular()
 	if !w.plain && (regular && name != "xl.json" || !e.IsDir() && name == journalFile) {

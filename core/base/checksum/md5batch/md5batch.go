@@ -34,7 +34,7 @@ type Digest struct {
 	queue   *Queue // not nil from Start to Wait
 	pending []byte
 	done    chan struct{} // receives a value when another stream has hashed pending
-	state   []byte        // scratch of the binary form of md5
+	state   []byte        // scratch buffer for md5's marshaled state
 }
 
 type savedHash interface {
@@ -70,7 +70,7 @@ func (d *Digest) Wait() {
 	}
 	d.queue = nil
 	if len(d.done) == 0 {
-		runtime.Gosched() // streams that are ready to run fill the batch
+		runtime.Gosched() // let other runnable streams join the batch
 	}
 	batch := q.take(d, make([]*Digest, 0, lanes))
 	if len(batch) == 0 {
@@ -120,7 +120,7 @@ func hashPending(batch []*Digest) {
 }
 
 // step hashes the same number of blocks of each digest. It reads and writes the binary form of crypto/md5, which
-// package hash promises to keep readable: a mark of 4 bytes, four words, a block and the length, all big endian.
+// package hash promises to keep readable: a 4-byte magic, four words, a block and the length, all big endian.
 func step(active []*Digest) {
 	const wordsAt, lengthAt = 4, 4 + md5.Size + md5.BlockSize
 	var words [4][lanes]uint32
@@ -143,7 +143,7 @@ func step(active []*Digest) {
 			be.PutUint32(d.state[wordsAt+4*w:], words[w][i])
 		}
 		be.PutUint64(d.state[lengthAt:], be.Uint64(d.state[lengthAt:])+uint64(n))
-		_ = d.md5.UnmarshalBinary(d.state) // it checks only the mark and the size
+		_ = d.md5.UnmarshalBinary(d.state) // it checks only the magic and the size
 	}
 }
 

@@ -66,7 +66,7 @@ type Config struct {
 	Scratch   diskspace.Disk // its Dir is for temporary files
 
 	Logger      *slog.Logger        // nil discards the log
-	Pauses      *controller.Pauses  // the accounts whose background work rests; may be nil
+	Pauses      *controller.Pauses  // accounts whose background work is paused; may be nil
 	Controllers *controller.Metrics // nil disables metrics
 }
 
@@ -118,7 +118,8 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.Records.CountOnce(ctx); err != nil { // the store may be full, and the server is needed to empty it
+	// Not fatal: the disk may be full, and freeing space needs a running server.
+	if err := s.Records.CountOnce(ctx); err != nil {
 		log.Warn("quota usage has not been counted yet; the coordinator will retry", "err", err)
 	}
 	s.Snapshots = snapshot.New(snapshot.Config{

@@ -55,8 +55,8 @@ const (
 )
 
 // Use calls work with an empty workspace, and removes the workspace afterwards. If the files of an account exceed
-// quota.ScratchBytes, or if they have to go because the disk is short of space, Use cancels the context of work and
-// returns an error whose message is for the account.
+// quota.ScratchBytes, or if they must be removed because the disk is short of space, Use cancels the context of work
+// and returns an error whose message is for the account.
 func (s *Scratch) Use(ctx context.Context, account string, work func(context.Context, *Workspace) error) (err error) {
 	w := &Workspace{scratch: s, account: account}
 	if err = os.MkdirAll(s.disk.Dir, 0o700); err == nil {

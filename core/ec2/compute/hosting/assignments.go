@@ -15,7 +15,7 @@ func (s *Service) InstancesOn(ctx context.Context, host string) ([]*records.Inst
 	return slices.DeleteFunc(all, func(i *records.Instance) bool { return i.Host != host }), err
 }
 
-// AssignedTo is like InstancesOn, with the instances that move to the host.
+// AssignedTo is like InstancesOn, but includes instances that are migrating to the host.
 func (s *Service) AssignedTo(ctx context.Context, host string) ([]*records.Instance, error) {
 	var all []*records.Instance
 	err := s.store.HostView(ctx, host, func(v kv.View) error {
@@ -47,7 +47,7 @@ func (s *Service) InstanceOn(ctx context.Context, host, id string) (*records.Ins
 	return i, err
 }
 
-// Incoming returns an instance that moves to a host, or nil.
+// Incoming returns the instance if it is migrating to the host, and otherwise nil.
 func (s *Service) Incoming(ctx context.Context, host, id string) (*records.Instance, error) {
 	i, err := s.Assigned(ctx, host, id)
 	if i == nil || i.MoveTo != host {
@@ -56,7 +56,7 @@ func (s *Service) Incoming(ctx context.Context, host, id string) (*records.Insta
 	return i, err
 }
 
-// Assigned returns an instance that is on a host or moves to it, or nil.
+// Assigned returns the instance if it is on the host or migrating to it, and otherwise nil.
 func (s *Service) Assigned(ctx context.Context, host, id string) (*records.Instance, error) {
 	var bound records.Assignment
 	var i *records.Instance

@@ -27,9 +27,9 @@ func (m *hostMonitor) placeBalancers(ctx context.Context) (err error) {
 	return err
 }
 
-// spread returns a host for each node of a frontend, and adds the moves to load. Moving a node drops its connections,
-// so a node leaves a usable host only while all nodes are in service. The first node moves last, because its address
-// may serve as the DNS name.
+// spread returns a host for each node of a load balancer, and adds the moves to the per-host counts in load. Moving a
+// node drops its connections, so a node leaves a usable host only while all nodes are in service. The first node moves
+// last, because its address may serve as the DNS name.
 func (m *hostMonitor) spread(f *network.Frontend, load map[string]int) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -75,7 +75,7 @@ func (m *hostMonitor) chooseNodeHost(
 	return best
 }
 
-// BalancersOn returns how many load balancers a host is to serve.
+// BalancersOn returns the number of load balancers assigned to a host.
 func (s *Service) BalancersOn(ctx context.Context, host string) (int, error) {
 	return s.store.Network().CountFrontendsOn(ctx, host)
 }

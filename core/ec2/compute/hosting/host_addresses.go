@@ -19,12 +19,13 @@ type HostAddresses struct {
 	ByID map[string]netip.Addr
 	// Sorted holds the values of ByID.
 	Sorted []netip.Addr
-	// Keys holds the public keys of the tunnels at those addresses. An address for which hosts name different keys has
-	// none.
+	// Keys maps those addresses to the hosts' tunnel public keys. An address that hosts claim with different keys is
+	// omitted.
 	Keys map[netip.Addr][32]byte
-	// Ranges holds the first and the last address of ranges with all further addresses of all hosts.
+	// Ranges covers all other addresses of all hosts, as inclusive [first, last] ranges.
 	Ranges [][2]netip.Addr
-	// Relays holds the cluster address of the relay of each block that has one; see network.Pool.
+	// Relays maps each relayed block of public addresses to the cluster address of the host that relays its traffic;
+	// see network.Pool.
 	Relays map[netip.Prefix]netip.Addr
 }
 
@@ -41,7 +42,8 @@ type knownHost struct {
 	address netip.Addr
 	others  []netip.Addr
 	key     [32]byte // key of its tunnel, or zero
-	// left indicates that the row has left the share. The host is kept until ranges closes its addresses to guests.
+	// left means that the host's row is no longer replicated to this node. The entry is kept until ranges is available
+	// to block guests from the host's addresses.
 	left bool
 }
 
@@ -148,6 +150,7 @@ func readRows(it kv.Iterator) (rows []kv.KV, _ error) {
 	return rows, it.Close()
 }
 
+// hostMemory returns the watch callbacks that keep l.hosts.known in sync with the host rows.
 func (l *Locations) hostMemory() controlstore.Memory {
 	return controlstore.Memory{Prefix: records.HostPrefix, What: "addresses of hosts", Awaited: true,
 		Load: func(it kv.Iterator, index kv.Index) error {
@@ -194,6 +197,8 @@ func (l *Locations) afterHosts(m controlstore.Memory) controlstore.Memory {
 	return m
 }
 
+// digestMemory returns the watch callbacks that keep the address ranges and relays in sync with the rows that
+// digestHosts writes.
 func (l *Locations) digestMemory() controlstore.Memory {
 	put := func(rows []kv.KV, changed bool) {
 		for _, row := range rows {

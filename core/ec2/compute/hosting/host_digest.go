@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// digestPause times the number of hosts is the time between two digests. So all hosts together get at most 500
-	// digests a second, however many hosts join.
+	// digestPause, multiplied by the number of hosts, is the interval between runs of digestHosts. So all hosts
+	// together get at most 500 digests a second, however many hosts join.
 	digestPause = 2 * time.Millisecond
 	// maxOtherAddresses is divided among the hosts. It keeps records.HostRangesRow below kv.MaxValueLen.
 	maxOtherAddresses = 200_000
 	rangeLen          = 32 // bytes
 )
 
-// digestHosts writes the rows of records.HostDigestPrefix.
+// digestHosts writes the host digest, the rows under records.HostDigestPrefix that every host reads. It summarizes all
+// hosts' addresses as ranges, and assigns the relays.
 func (s *Service) digestHosts(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
 	var hosts []knownHost
 	ctx = withReserve(ctx)

@@ -70,7 +70,7 @@ func (s *Service) changeHost(ctx context.Context, id string, f func(*records.Hos
 	})
 }
 
-// HostBooted records that a host has started the instances again that ran before its boot.
+// HostBooted records that a rebooted host has restarted the instances that were running before the reboot.
 func (s *Service) HostBooted(ctx context.Context, id, bootID string) error {
 	return s.changeHost(ctx, id, func(h *records.Host) { h.BootID = bootID })
 }

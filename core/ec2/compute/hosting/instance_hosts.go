@@ -14,7 +14,7 @@ import (
 type instanceHosts struct {
 	hosts    map[network.Key]unique.Handle[string]
 	moved    []network.Key // since the last call of TakeMoved
-	complete bool          // moved lacks no instance
+	complete bool          // false if moved has overflowed or is otherwise incomplete
 }
 
 // maxMoved bounds instanceHosts.moved.

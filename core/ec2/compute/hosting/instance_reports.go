@@ -29,8 +29,8 @@ func (s *Service) Delay(ctx context.Context, account, id string, boot uint32, te
 	})
 }
 
-// ReportVariables stores the UEFI variables of an instance, also in the image for which its guest is shut down. It
-// changes nothing if the instance has been started, stopped or moved since it was seen.
+// ReportVariables stores an instance's UEFI variables. If an image is being created from the instance, it stores them
+// in the image too. It does nothing if the instance was started, stopped or migrated after seen was read.
 func (s *Service) ReportVariables(ctx context.Context, seen *records.Instance, variables []byte) error {
 	ctx = withReserve(ctx)
 	return s.store.Update(ctx, "compute.ReportVariables", func(v kv.View, b *kv.Batch) error {
@@ -65,7 +65,7 @@ func (s *Service) Report(ctx context.Context, account, id string, observation re
 		if err != nil {
 			return records.IgnoreNotFound(err)
 		}
-		// An interface that the network does not know yet would not be released.
+		// Wait for the in-memory network state to catch up, or a recently added interface would not be released.
 		if err := s.store.Network().Await(ctx, rev); err != nil {
 			return err
 		}
@@ -97,8 +97,9 @@ func observe(tx *records.Tx, i *records.Instance, observation records.Observatio
 	return changed, err
 }
 
-// ReportAttachment records whether an instance has a volume, after its host has worked on the attachment observed. An
-// attachment that failed is removed. It changes nothing if the owner has asked for something else since.
+// ReportAttachment records the outcome of a host's attempt to attach or detach the disk observed. has says whether the
+// volume is now attached. An attachment that failed is removed. It changes nothing if the owner has asked for something
+// else since.
 func (s *Service) ReportAttachment(
 	ctx context.Context, account, instance string, observed records.Disk, has bool,
 ) error {
@@ -120,9 +121,9 @@ func (s *Service) ReportAttachment(
 	})
 }
 
-// ReportInterface records whether an instance has a network interface, after its host has worked on a change. An
-// attachment that failed is removed. ReportInterface changes nothing if the owner has asked for something else since,
-// or if the instance has left the host on which it was seen.
+// ReportInterface records the outcome of a host's attempt to attach or detach a network interface. has says whether it
+// is now attached. An attachment that failed is removed. ReportInterface changes nothing if the owner has asked for
+// something else since, or if the instance has left the host on which it was seen.
 func (s *Service) ReportInterface(
 	ctx context.Context, seen *records.Instance, c records.InterfaceChange, has bool,
 ) error {

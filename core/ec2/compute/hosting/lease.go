@@ -17,8 +17,8 @@ import (
 // hostTick is how often the coordinator checks the hosts, and idleTick is the interval while no host has a lease.
 const hostTick, idleTick = 500 * time.Millisecond, 5 * time.Second
 
-// RenewLease promises that no instance is taken from a host for length, counted from the call. Unless shorten is set, a
-// longer length of the last renewal is kept.
+// RenewLease renews a host's lease, which guarantees that none of its instances is recovered elsewhere for length from
+// the time of the call. Unless shorten is set, the lease is at least as long as the previous one.
 func (s *Service) RenewLease(ctx context.Context, host string, length time.Duration, shorten bool) error {
 	next := records.HostLease{Millis: length.Milliseconds()}
 	if !shorten {
@@ -52,7 +52,8 @@ func (s *Service) SetHostState(ctx context.Context, observed *records.HostUsage,
 	})
 }
 
-// NeedFence returns those of the instances that are fenced, or could be recovered on another host if they were.
+// NeedFence returns the instances that need fencing, which stops a guest before its host's lease expires. These are the
+// instances that are already fenced, or that could be recovered on another host if they were.
 func (s *Service) NeedFence(ctx context.Context, instances ...*records.Instance) (need []*records.Instance, err error) {
 	err = s.store.View(ctx, func(v kv.View) error {
 		for _, i := range instances {

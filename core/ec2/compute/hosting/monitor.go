@@ -19,8 +19,8 @@ import (
 const (
 	manyOverdue   = 10              // hosts
 	settleTime    = 3 * time.Second // how long the monitor waits after a sign of overload
-	maxDelay      = time.Minute     // the longest that the end of a lease is put off
-	lossesPerTick = 25              // how many leases end in one tick
+	maxDelay      = time.Minute     // maximum delay of a lease's expiration
+	lossesPerTick = 25              // maximum number of leases expired per tick
 )
 
 // hostMonitor watches the host rows. It expires leases that are not renewed, and wakes the controllers that depend on
@@ -34,7 +34,7 @@ type hostMonitor struct {
 
 	mu       sync.Mutex
 	hosts    map[string]*watchedHost
-	listed   bool      // hosts is complete; a placement before that would take gateways from their hosts
+	listed   bool      // hosts is fully loaded; placing gateways earlier would move them off healthy hosts
 	checked  time.Time // the last tick
 	due      time.Time // time of the next tick
 	starved  time.Time // when a tick last came late
@@ -48,7 +48,7 @@ type watchedHost struct {
 	lease         records.HostLease
 	revision      kv.Index      // revision of the lease
 	renewed       bool          // since the last tick
-	silent        time.Duration // since the first tick after the last renewal
+	silent        time.Duration // time without a renewal, counted from the first tick after the last one
 	lost, removed bool
 
 	record         *records.Host // nil until the row has been read
@@ -125,7 +125,7 @@ func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
 			m.wakeHost(now.ID)
 		}
 		h.lost, h.removed, m.changed = now.State == records.HostLost, now.Removed, true
-		if len(m.hosts) < manyOverdue { // among more hosts, the next tick takes many changes at once
+		if len(m.hosts) < manyOverdue { // with more hosts, leave the changes for the next tick to batch
 			m.wakeSelf()
 		}
 	case records.AssignmentPrefix, records.VolumeWorkPrefix:
@@ -142,7 +142,7 @@ func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
 	}
 }
 
-// reconcile marks the hosts as lost that have not renewed their lease for its length and a quarter.
+// reconcile marks a host as lost if it has not renewed its lease for 1.25 times the lease's length.
 func (m *hostMonitor) reconcile(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
 	ended, next := m.tick(time.Now())
 	for id, revision := range ended {
@@ -154,7 +154,8 @@ func (m *hostMonitor) reconcile(ctx context.Context, _ controller.Singleton) (co
 	return controller.Result{AgainAfter: next}, nil
 }
 
-// tick returns the last renewal of each host whose lease is to end now, and the time until the next tick.
+// tick returns the hosts whose leases should expire now, each with the revision of its last renewal. It also returns
+// the delay until the next tick.
 func (m *hostMonitor) tick(now time.Time) (ended map[string]kv.Index, next time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

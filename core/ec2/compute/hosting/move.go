@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// A move begins when a commit sets MoveTo and reserves capacity there. The host that has the instance copies it, and
-// calls FinishMove or FailMove. The guest may run only on Host, so never on both.
+// A move (an instance migration) begins when a commit sets MoveTo and reserves capacity there. The host that has the
+// instance copies it, and calls FinishMove or FailMove. The guest may run only on Host, so never on both.
 
 // maxMoves is how many instances leave a draining host at a time. If one account has all of these moves, an instance of
 // another account need not wait for them.
@@ -22,7 +22,8 @@ func instanceAccount(i *records.Instance) string { return i.Account }
 
 func volumeAccount(d *records.Volume) string { return d.Account }
 
-// updateInstance calls f with an instance as it is now, unless it was started or moved since it was seen.
+// updateInstance applies f to the instance's current record in a transaction, unless the instance was started or moved
+// after observed was read.
 func (s *Service) updateInstance(
 	ctx context.Context, observed *records.Instance, f func(*records.Tx, *records.Instance) (changed bool, err error),
 ) error {
@@ -112,7 +113,7 @@ func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why 
 			return false, err
 		}
 		i.MoveError = why
-		if to == nil || !to.Up || to.Unresponsive { // no reason to stop a guest
+		if to == nil || !to.Up || to.Unresponsive { // the destination is at fault, so do not stop the guest
 			return true, placement.CancelMove(tx, i)
 		}
 		if i.State != records.Running || !from.Draining {

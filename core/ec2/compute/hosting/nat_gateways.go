@@ -17,7 +17,7 @@ import (
 const natHostTimeout, natReportTimeout = 15 * time.Second, 5 * time.Minute
 
 // placeNATGateways assigns each NAT gateway to a host in its zone, and moves the gateways of hosts that are draining,
-// lost or removed. A gateway that was never in effect fails after a timeout; any other gateway waits for a host.
+// lost or removed. A gateway that has never been in service fails after a timeout; any other gateway waits for a host.
 func (m *hostMonitor) placeNATGateways(ctx context.Context, now time.Time) (result controller.Result, err error) {
 	nets := m.store.Network()
 	if err := nets.CatchUp(ctx); err != nil {
@@ -49,7 +49,8 @@ func (m *hostMonitor) placeNATGateways(ctx context.Context, now time.Time) (resu
 	return result, err
 }
 
-// served is a NAT gateway or a load balancer.
+// served is the placement of a NAT gateway or load balancer: its zones, its assigned host, and the host that serves it
+// now.
 type served network.Placement
 
 // How well a host suits a NAT gateway or a load balancer, the best first.

@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// lostHostRest is the longest time between two looks at a lost host for which nothing is left to do.
+	// lostHostRest is the interval for rechecking a lost host that has nothing left to recover.
 	lostHostRest = 10 * time.Minute
 	// While recovery waits for another host, the retry interval is at least this long per instance and volume of the
 	// lost host. That bounds the CPU time spent on a lost host.
 	restPerRecord = 50 * time.Millisecond
 )
 
-// ReconcileHost acts on behalf of a lost or draining host. The progress depends on many instances, volumes and other
-// hosts, so the result includes the maximum delay before the next check.
+// ReconcileHost recovers the instances and volumes of a lost host, or migrates them off a draining one. The progress
+// depends on many instances, volumes and other hosts, so the result includes the maximum delay before the next check.
 func (s *Service) ReconcileHost(ctx context.Context, id string) (controller.Result, error) {
 	h, err := s.Host(ctx, id)
 	switch {
@@ -46,9 +46,9 @@ func (s *Service) ReconcileHost(ctx context.Context, id string) (controller.Resu
 }
 
 // hostReconciler returns the Reconcile function for hosts. An instance that cannot leave its host, for example for lack
-// of capacity, is a reason to wait and no failure: backing off would delay the host's other instances. Each new reason
-// is logged once. The waits grow while the reason stays. The function is for a single worker, which paces the recovery
-// of many hosts.
+// of capacity, is not treated as a failure: backing off would delay the host's other instances. Each new reason is
+// logged once. The retry interval grows while the reason persists. The function is for a single worker, which paces the
+// recovery of many hosts.
 func (s *Service) hostReconciler() func(context.Context, string) (controller.Result, error) {
 	type outcome struct {
 		reason string
@@ -167,7 +167,7 @@ func (s *Service) RecoveryHosts(ctx context.Context, instances []*records.Instan
 				return err
 			}
 			free := *i
-			free.Placement = records.Placement{} // a recovery overrides it
+			free.Placement = records.Placement{} // recovery ignores placement groups
 			if to != "" &&
 				(i.Desired != records.Running || i.MoveTo == to || placement.Reserve(tx, &free, to, nil) == nil) {
 				hosts[i.ID] = to

@@ -10,7 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// relayCandidates collects the host data needed to choose relays (see network.Pool).
+// relayCandidates collects the host data needed to choose relays. A relay is the host that forwards inbound traffic for
+// a block of public addresses; see network.Pool.
 type relayCandidates struct {
 	count      int      // number of the hosts that can relay, in any state
 	ipv4, ipv6 []string // the hosts that can relay now
@@ -45,7 +46,8 @@ func (c *relayCandidates) choose(pool network.Pool, old map[netip.Prefix]string)
 }
 
 // spreadBlocks divides blocks among hosts. A block keeps its old relay unless that host is missing or has more than its
-// part. Without hosts nothing moves, so that an outage does not send all interfaces to all hosts.
+// fair share. If no host is available, the old relays are kept, because without relays every host would need the
+// records of all interfaces.
 func spreadBlocks(blocks []netip.Prefix, hosts []string, old map[netip.Prefix]string) map[netip.Prefix]string {
 	relays, capacity := map[netip.Prefix]string{}, make(map[string]int, len(hosts))
 	for _, host := range hosts {
@@ -93,7 +95,8 @@ func (s *Service) placeRelays(v kv.View, b *kv.Batch, hosts *relayCandidates) er
 			b.Put(records.RelayRow(block), []byte(host))
 		}
 	}
-	last, err := v.Get([]byte(records.HostsChangedRow)) // every digest writes it, also that of another coordinator
+	// Every digestHosts run writes this row, so it detects a concurrent coordinator.
+	last, err := v.Get([]byte(records.HostsChangedRow))
 	b.IfRevision([]byte(records.HostsChangedRow), last.Revision)
 	return records.IgnoreNotFound(err)
 }

@@ -18,7 +18,8 @@ type Config struct {
 	Logger    *slog.Logger
 }
 
-// Service is the side of the records that hosts and their coordinator use. It is safe for concurrent use.
+// Service is the interface to the EC2 records for host agents and the cluster coordinator. It is safe for concurrent
+// use.
 type Service struct {
 	store     *records.Store
 	snapshots *snapshot.Service

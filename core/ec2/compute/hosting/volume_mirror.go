@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// PlaceVolume decides which host should hold a copy of a volume, and returns the volume. Its host must have verified
-// that it has the files, because a previous copy is removed.
+// PlaceVolume chooses the host for a volume's mirror, and returns the updated volume. The primary host must first
+// verify that it has the volume's files, because a previous mirror is removed.
 func (s *Service) PlaceVolume(ctx context.Context, observed *records.Volume) (*records.Volume, error) {
 	ctx = withReserve(ctx)
 	return s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
@@ -26,8 +26,8 @@ func (s *Service) PlaceVolume(ctx context.Context, observed *records.Volume) (*r
 	})
 }
 
-// MarkMirrorStale records that the copy of a volume must not be used. It always commits, so that no earlier commit of
-// unknown outcome can follow.
+// MarkMirrorStale records that a volume's mirror is out of date and must not be used. It commits even if nothing
+// changes, so that an earlier commit with an unknown outcome cannot take effect afterwards.
 func (s *Service) MarkMirrorStale(ctx context.Context, observed *records.Volume) error {
 	ctx = withReserve(ctx)
 	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
@@ -89,7 +89,7 @@ func (s *Service) ResolveMirror(ctx context.Context, account, id string, keepMir
 	return err
 }
 
-// VolumeMoved hands a volume that is Moving over to the host of its copy.
+// VolumeMoved completes the migration of a Moving volume by promoting its mirror to primary.
 func (s *Service) VolumeMoved(ctx context.Context, observed *records.Volume) error {
 	ctx = withReserve(ctx)
 	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
@@ -112,7 +112,8 @@ func (s *Service) VolumeMoved(ctx context.Context, observed *records.Volume) err
 	return err
 }
 
-// LayerAdded records that a volume is written in a layer from NextLayer.
+// LayerAdded records that a volume's writes now go to layer n, a copy-on-write overlay whose number came from
+// NextLayer.
 func (s *Service) LayerAdded(ctx context.Context, observed *records.Volume, n uint32) error {
 	ctx = withReserve(ctx)
 	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {

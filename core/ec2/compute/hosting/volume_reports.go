@@ -12,7 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The methods of this file are for the host of a volume.
+// A volume's host calls these methods to find its work and report the results. On the host, a volume is a stack of
+// numbered copy-on-write layers. A snapshot freezes the top layer and adds a new one.
 
 // VolumesWithWork returns the ids of the volumes that a host has to make, change, store or delete.
 func (s *Service) VolumesWithWork(ctx context.Context, host string) ([]string, error) {
@@ -113,7 +114,7 @@ func (s *Service) reportVolumes(
 // errLeft aborts a report without a commit.
 var errLeft = errors.New("hosting: the volume has left the host")
 
-// reportVolume changes a volume, unless it is gone or has left the host that has seen it.
+// reportVolume applies f to a volume in a transaction, unless the volume was deleted or has left observed.Host.
 func (s *Service) reportVolume(
 	ctx context.Context, observed *records.Volume, f func(*records.Tx, *records.Volume) error,
 ) error {
@@ -129,8 +130,9 @@ func (s *Service) reportVolume(
 	return err
 }
 
-// VolumeCreated records that a volume has its files, or, with a problem, that it has none and will get none.
-// observed.Filling says whether a new volume has yet to be filled. A mirror replaces files that are lost.
+// VolumeCreated records that a volume's files exist or, if problem is set, that they are lost or cannot be created. In
+// that case an in-sync mirror is promoted, if there is one. observed.Filling says whether a new volume still has to be
+// initialized from its snapshot.
 func (s *Service) VolumeCreated(ctx context.Context, observed *records.Volume, problem string) error {
 	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
 		if problem != "" && d.Protected() && d.PlacementEpoch == observed.PlacementEpoch {
@@ -162,7 +164,7 @@ func (s *Service) VolumeFilling(ctx context.Context, observed *records.Volume, p
 	})
 }
 
-// VolumeFilled records that a volume needs neither its snapshot any more nor the layers below bottom.
+// VolumeFilled records that a volume is fully initialized, and no longer needs its snapshot or the layers below bottom.
 func (s *Service) VolumeFilled(ctx context.Context, observed *records.Volume, top, bottom uint32) error {
 	return s.reportVolume(ctx, observed, func(tx *records.Tx, d *records.Volume) error {
 		d.FinishFill()
@@ -172,8 +174,8 @@ func (s *Service) VolumeFilled(ctx context.Context, observed *records.Volume, to
 	})
 }
 
-// NextLayer returns the number for a new layer of a volume that belongs to no snapshot, or 0 if a snapshot is about to
-// add one.
+// NextLayer allocates a layer number for a purpose other than a snapshot. It returns 0 if a snapshot is about to add a
+// layer.
 func (s *Service) NextLayer(ctx context.Context, observed *records.Volume) (n uint32, err error) {
 	err = s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
 		n = 0
@@ -196,8 +198,8 @@ func (s *Service) VolumeModified(ctx context.Context, observed *records.Volume) 
 	})
 }
 
-// FreezeGroup returns the volumes that are to be frozen at one instant for the unfrozen snapshot of observed. It
-// returns none if that has happened.
+// FreezeGroup returns the volumes that must be frozen at the same instant for observed's next pending snapshot. It
+// returns none if they are already frozen.
 func (s *Service) FreezeGroup(ctx context.Context, observed *records.Volume) (all []*records.Volume, err error) {
 	want := observed.Unfrozen()
 	err = s.store.View(ctx, func(v kv.View) error {
@@ -218,8 +220,8 @@ func (s *Service) FreezeGroup(ctx context.Context, observed *records.Volume) (al
 	return all, err
 }
 
-// VolumesFrozen records that volumes of a host are written in the given layers from now on. quiesced indicates that
-// their file systems were frozen.
+// VolumesFrozen records that volumes were frozen for a snapshot, and that their writes now go to the given layers.
+// quiesced says whether the guest's file systems were quiesced.
 func (s *Service) VolumesFrozen(
 	ctx context.Context, host, account string, layers map[string]uint32, quiesced bool,
 ) error {
@@ -242,7 +244,7 @@ func (s *Service) VolumesFrozen(
 	})
 }
 
-// VolumeMerged records that the frozen layers which observed had are gone.
+// VolumeMerged records that observed's frozen layers have been merged.
 func (s *Service) VolumeMerged(ctx context.Context, observed *records.Volume) error {
 	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
 		d.Unmerged = d.Unmerged && d.Layer != observed.Layer

@@ -38,7 +38,7 @@ type Spec struct {
 	Cmdline      string // kernel command line, if there is a kernel
 	Tags         tags.Set
 
-	Kernel, RAMDisk string // ids, for snapshots and bundles
+	Kernel, RAMDisk string // image IDs, when registering snapshots or a bundle
 	Paravirtual     bool   // the disk of a bundle has no boot loader
 }
 
@@ -146,7 +146,7 @@ func (s *Service) AddImage(
 	if errors.Is(err, kv.ErrUnknownOutcome) {
 		return nil, err
 	}
-	// The failure may be that the client has gone.
+	// Clean up even if ctx was cancelled because the client disconnected.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 	for _, blob := range []records.Blob{img.Source.Disk, img.Source.Kernel, img.Source.Initrd} {
@@ -299,8 +299,8 @@ func (s *Service) storeObject(ctx context.Context, u *unpacked, part, path strin
 	return b, err
 }
 
-// announceObject enters an object into the record of a pending image before the object is stored. That charges its
-// size to the account, and has the object deleted with the image whatever becomes of the import.
+// announceObject adds an object to a pending image's record before the object is uploaded. That charges its size to the
+// account, and ensures that it is deleted with the image even if the import fails.
 func (s *Service) announceObject(ctx context.Context, id, part string, object records.Blob) error {
 	return s.store.Update(ctx, "compute.announceObject", func(v kv.View, b *kv.Batch) error {
 		img, rev, err := records.GetImage(v, id)

@@ -21,7 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Declaration declares the secrets that this package seals in the rows of package records.
+// Declaration declares the secrets that this package encrypts in the rows of package records.
 func Declaration() table.Declaration {
 	return table.Declaration{Sealed: []table.SealedRows{{
 		Prefix: records.BundleKeyPrefix,
@@ -158,7 +158,7 @@ func (s *Service) registerBundle(
 	task.Bundle = true
 	source := img.Source
 	return img, s.store.Update(ctx, "compute.Register", func(v kv.View, b *kv.Batch) error {
-		img.Source = source // so that every try holds the kernel
+		img.Source = source // reset on each retry, so that setKernel adds its commit conditions again
 		if err := s.setKernel(s.store.Begin(v, b, who.AccountID), img, kernel, ramDisk); err != nil {
 			return err
 		}

@@ -29,7 +29,7 @@ func (s *Service) BundleInstance(
 		!bundlePrefix.MatchString(prefix) {
 		return nil, records.InvalidValuef("A bundle needs a bucket, and a prefix that ends with a plain file name.")
 	}
-	// As for an export, a denial is left to the upload.
+	// As in Export, only a missing bucket fails here. Access denial is reported by the upload.
 	if errs.ReasonOf(s.uploader.MayUpload(ctx, who, bucket, prefix+bundle.Suffix)) == "NoSuchBucket" {
 		return nil, errs.New(errs.Invalid, "InvalidParameter", "The bucket %s does not exist.", bucket)
 	}

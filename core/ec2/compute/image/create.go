@@ -27,7 +27,8 @@ func addSnapshotImage(tx *records.Tx, img *records.Image, tagged tags.Set) error
 	return addImage(tx.View, tx.Batch, img)
 }
 
-// mapExisting returns the mapping of a new image for a request that names an existing snapshot, or none.
+// mapExisting returns a new image's block device mapping for a request that refers to an existing snapshot, or to no
+// snapshot.
 func mapExisting(tx *records.Tx, r *compute.DiskRequest) (records.Mapping, error) {
 	if r.Virtual != "" {
 		return records.Mapping{Device: r.Device, Virtual: r.Virtual}, nil
@@ -323,7 +324,7 @@ func (s *Service) copySource(
 	if err != nil {
 		return nil, nil, err
 	}
-	tx.Batch.IfExists(records.ImageRow(from.ID)) // for its kernel
+	tx.Batch.IfExists(records.ImageRow(from.ID)) // the copy may share the source's kernel
 	tagged, err := tags.Of(tx.View, tx.Account, from.ID)
 	return from, tagged, err
 }

@@ -42,7 +42,8 @@ func (s *Service) Export(
 	if t.Format != "" {
 		t.ID = ids.New(ids.ExportImageTask)
 	}
-	// The bucket's owner gets a record of this decision. A denial is left to the upload, whose tags may be a condition.
+	// This access check is logged for the bucket's owner. Only a missing bucket fails here: a denial is left to the
+	// upload, because a policy may depend on the object's tags.
 	if errs.ReasonOf(s.uploader.MayUpload(ctx, who, t.Bucket, t.Key())) == "NoSuchBucket" {
 		return errs.New(errs.Invalid, "InvalidParameter", "The bucket %s does not exist.", t.Bucket)
 	}
@@ -175,8 +176,8 @@ func (s *Service) forgetExports(ctx context.Context) error {
 	})
 }
 
-// reconcileExport runs the export task with a key of account and id, as long as the task is active. A task that a crash
-// interrupted starts from the beginning.
+// reconcileExport runs the export task that key (account and task ID) identifies, as long as the task is active. A task
+// that a crash interrupted starts from the beginning.
 func (s *Service) reconcileExport(ctx context.Context, key string) (controller.Result, error) {
 	read := func(ctx context.Context, t *records.Export) (active bool, err error) {
 		_, err = records.Get(s.store.Latest(ctx), []byte(records.ExportPrefix+key), t)
@@ -239,7 +240,7 @@ func (s *Service) writeExport(ctx context.Context, t *records.Export, path strin
 	var disks []*records.Snapshot
 	err = s.store.View(ctx, func(v kv.View) (err error) {
 		if img, disks, err = s.exportable(ctx, v, who, t); err != nil || t.Instance != "" {
-			return err // a bundle only names its boot files
+			return err // a bundle refers to its kernel and RAM disk only by ID
 		}
 		return dropForeignBootFiles(v, img)
 	})

@@ -20,7 +20,7 @@ const (
 	maxWarmMiB    = 16 << 10 // the VM that warms an image is not counted against the capacity of its host
 )
 
-// EnableFastLaunch asks hosts to keep an image warm, for instances with a given type's vCPUs and memory.
+// EnableFastLaunch asks hosts to keep an image warm (pre-booted), for instances with a given type's vCPUs and memory.
 func (s *Service) EnableFastLaunch(
 	ctx context.Context, account, id, instanceType string,
 ) (out *records.Image, err error) {
@@ -71,7 +71,7 @@ func (s *Service) DisableFastLaunch(ctx context.Context, account, id string) err
 	})
 }
 
-// WarmImage returns an image that hosts are to keep warm, or nil, and a root volume like those of its instances.
+// WarmImage returns an image that has fast launch enabled, or nil. root is a template for its instances' root volumes.
 func (s *Service) WarmImage(ctx context.Context, id string) (img *records.Image, root *records.Volume, err error) {
 	err = s.store.ShareView(ctx, func(v kv.View) error {
 		found, _, err := records.GetImage(v, id)

@@ -60,8 +60,8 @@ func (s *Service) Deregister(ctx context.Context, account, id string) error {
 	return s.changeImage(ctx, "compute.Deregister", account, id, s.dropImage)
 }
 
-// DeregisterWithSnapshots is like Deregister and deletes the image's snapshots too. It returns for each of them nil, or
-// why it was kept.
+// DeregisterWithSnapshots is like Deregister and deletes the image's snapshots too. results maps each snapshot ID to
+// nil, or to the reason why the snapshot was kept.
 func (s *Service) DeregisterWithSnapshots(
 	ctx context.Context, account, id string, may func(snapshot string) error,
 ) (results map[string]error, err error) {
@@ -281,7 +281,7 @@ func ReserveName(v kv.View, b *kv.Batch, img *records.Image) error {
 
 // DeleteUnused deletes the objects of deregistered images that nothing needs any more. An object stops counting against
 // the quotas of its account earlier, when only other accounts or other images need it. So no account can keep another's
-// quota in use. An image counts its kernel itself, and a volume its whole size.
+// quota in use. The remaining users are charged anyway: an image for its kernel, and a volume for its whole size.
 //
 // Accounts are served round-robin. A call returns once it has checked unusedPerPass images that must stay, of which one
 // account counts for at most half. The next call continues with the next account.
@@ -298,7 +298,7 @@ func (s *Service) DeleteUnused(ctx context.Context) error {
 			next = ""
 			return err
 		}
-		next = account + "0" // before the next id
+		next = account + "0" // sorts just after this account ID
 		stay, err := s.deleteUnusedOf(ctx, account)
 		if err != nil {
 			return err
@@ -343,7 +343,8 @@ func (s *Service) deleteBlobs(
 	ctx context.Context, deregistered []*records.Image, needed map[need]bool,
 ) (stay int, _ error) {
 	for _, img := range deregistered {
-		kept := !s.store.Time().Passed(records.Time(img.Deregistered).Add(s.visible)) // the row, for Each
+		// Keep the row while Each still lists the image.
+		kept := !s.store.Time().Passed(records.Time(img.Deregistered).Add(s.visible))
 		freed := false
 		for _, blob := range img.OwnBlobs() {
 			neededBy := func(account string) bool {

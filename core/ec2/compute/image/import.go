@@ -51,7 +51,7 @@ func (s *Service) Register(ctx context.Context, who iam.Principal, sp Spec, loca
 	return img, s.register(ctx, who, img, from, nil, sp.Tags)
 }
 
-// register adds a pending image, and a task that is not listed to read it.
+// register adds a pending image, and a hidden import task that fetches its data.
 func (s *Service) register(
 	ctx context.Context, who iam.Principal, img *records.Image, from records.Location, stored []records.Mapping,
 	tagged tags.Set,

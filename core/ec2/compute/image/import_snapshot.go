@@ -59,7 +59,7 @@ func (s *Service) ImportSnapshot(
 	return task, err
 }
 
-// convertSnapshot completes a snapshot of a task with the disk image in a file, and returns the format of that.
+// convertSnapshot fills an import task's snapshot from the disk image at path, and returns the image's original format.
 func (s *Service) convertSnapshot(ctx context.Context, t *records.Import, id, path string) (format string, err error) {
 	err = s.snapshots.Fill(ctx, id, func(_ *records.Snapshot, key chunk.Key) (err error) {
 		// An earlier try may have read another version of the object.

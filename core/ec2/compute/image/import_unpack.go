@@ -38,7 +38,7 @@ type unpacked struct {
 	files   *diskfile.Workspace
 	image   string // the id of the image, if there is one
 	pending bool   // the image has a record already
-	most    int    // disks
+	most    int    // maximum number of disks
 	disks   []string
 	boot    map[string]*records.Blob // the non-disk files that are still expected, and where to record them
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// reconcileImport runs the import task with a key of account and id, as long as the task is active. A task that a crash
-// interrupted is still active, and starts from the beginning.
+// reconcileImport runs the import task that key (account and task ID) identifies, as long as the task is active. A task
+// that a crash interrupted is still active, and starts from the beginning.
 func (s *Service) reconcileImport(ctx context.Context, key string) (controller.Result, error) {
 	read := func(ctx context.Context, t *records.Import) (active bool, err error) {
 		_, err = records.Get(s.store.Latest(ctx), []byte(records.ImportPrefix+key), t)
@@ -145,7 +145,7 @@ func (s *Service) fetchImport(
 		if img, err = s.Image(ctx, t.Account, t.Image); err != nil {
 			return nil, "", err
 		}
-		img.Source.Disk = records.Blob{} // an earlier try may have announced it
+		img.Source.Disk = records.Blob{} // an earlier attempt may have set it; see announceObject
 		u.image, u.boot = img.ID, img.Source.BootFiles()
 		if !t.Register || len(t.Stored) > 0 {
 			u.most = compute.MaxDisks
@@ -177,7 +177,7 @@ func (s *Service) fetchImport(
 		err = badArchive("its kernel or its initrd is missing")
 	case img == nil:
 		format, err = s.convertSnapshot(ctx, t, t.Snapshot, u.disks[0])
-	// Only snapshots are encrypted.
+	// Import as snapshots if there are several disks or encryption is needed. Only snapshots can be encrypted.
 	case len(u.disks) > 1 || len(t.Stored) > 0 || len(t.Snapshots) > 0 || t.KeyARN != "" ||
 		settings.Encrypt && !t.Register:
 		format, err = s.convertSet(ctx, who, t, img, u.disks)

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// checkOwner checks the owner that a new image of an account is to show. Searches by owner trust that id, so no other
-// account may have it: the images of that account would be found with the publisher's.
+// checkOwner validates the owner ID that a new image will display, such as a publisher's AWS account ID. It must not
+// belong to another local account, or searches by owner would mix that account's images with the publisher's.
 func (s *Service) checkOwner(ctx context.Context, account string, sp *Spec) error {
 	if sp.Owner == account {
 		sp.Owner = ""

@@ -20,7 +20,7 @@ func AmazonLinuxParameters(arch string) (names []string) {
 	return names
 }
 
-// IsParameter reports whether a tag publishes an image of the root account.
+// IsParameter reports whether a tag's key is the name of a public SSM parameter; see ImageParameters.
 func IsParameter(t tags.Tag) bool { return strings.HasPrefix(t.Key, "/aws/service/") }
 
 // ImageParameters maps the names of public parameters to their images. The operator publishes a public image of the

@@ -113,7 +113,7 @@ func (o *offer) valid() bool {
 	return true
 }
 
-// sourceOf returns the offered image as the source of the copy with an id.
+// sourceOf converts an offer into the source image for a cross-region copy. id is the new image's ID.
 func (s *Service) sourceOf(tx *records.Tx, o *offer, id string) (_ *records.Image, err error) {
 	from := &records.Image{
 		Architecture: o.Architecture, RootName: o.RootName, BootMode: o.BootMode, IMDS: o.IMDS, ENA: o.ENA,
@@ -127,8 +127,8 @@ func (s *Service) sourceOf(tx *records.Tx, o *offer, id string) (_ *records.Imag
 	return from, err
 }
 
-// bootFile returns the object for the kernel or the initrd of a copy. Unless an image of the account has the same
-// file, the object is new, and the copy of the root disk fetches it.
+// bootFile returns the object for a copied image's kernel or initrd. It reuses an identical file from another of the
+// account's images. Otherwise it names a new object, which is fetched along with the root disk.
 func (s *Service) bootFile(tx *records.Tx, id, part string, f snapshot.File) (records.Blob, error) {
 	if f == (snapshot.File{}) {
 		return records.Blob{}, nil

@@ -108,7 +108,7 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 	}
 }
 
-// accountOfTask returns the account with which the key of an import or an export begins.
+// accountOfTask returns the account ID at the start of an import or export task's key.
 func accountOfTask(_ context.Context, key string) (string, error) {
 	return key[:min(len(key), records.AccountIDLength)], nil
 }

@@ -24,7 +24,8 @@ func requirements(tx *records.Tx, i *records.Instance) (schedule.Request, error)
 	return r, nil
 }
 
-// loadCandidates loads the hosts among which one is chosen for r. If any host of the region fits, one of these does.
+// loadCandidates loads candidate hosts for r into tx.Hosts. If any host in the region fits r, at least one candidate
+// does.
 func loadCandidates(tx *records.Tx, r *schedule.Request) error {
 	for _, id := range append([]string{r.Prefer}, r.Near...) {
 		if id == "" {
@@ -92,8 +93,8 @@ func Reserve(tx *records.Tx, i *records.Instance, host string, avoid []string) e
 	return nil
 }
 
-// PlaceStart finds the host for an instance that was stopped: its own if that is open and has capacity, since nothing
-// has to be copied then.
+// PlaceStart chooses the host on which a stopped instance starts. It prefers the current host, if that accepts
+// instances and has capacity, because no volumes need to be copied.
 func PlaceStart(tx *records.Tx, i *records.Instance) error {
 	own, err := records.GetHost(tx.View, i.Host)
 	if errors.Is(err, kv.ErrNotFound) {

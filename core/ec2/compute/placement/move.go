@@ -19,7 +19,7 @@ func AllMirrored(tx *records.Tx, i *records.Instance) (bool, error) {
 }
 
 // RecoveryHost returns the other host that has a current copy of all volumes of an instance; "" if there is none.
-// Volumes that have not reached the instance yet follow it.
+// Volumes that are not yet on the instance's host are ignored, and move later.
 func RecoveryHost(tx *records.Tx, i *records.Instance) (host string, err error) {
 	all, err := tx.VolumesOf(i)
 	for _, d := range all {
@@ -71,15 +71,14 @@ func immovable(tx *records.Tx, i *records.Instance) (string, error) {
 	return "", err
 }
 
-// MoveVolumes reassigns the volumes of an instance to another host. lost indicates that the first host does not
-// respond.
+// MoveVolumes reassigns the volumes of an instance to another host. lost indicates that the host from does not respond.
 func MoveVolumes(tx *records.Tx, i *records.Instance, from, to string, lost bool) error {
 	for _, disk := range i.Disks {
 		d, rev, err := records.GetVolume(tx.View, i.Account, disk.Volume)
 		switch {
 		case err != nil:
 			return err
-		case d.Host != from && lost: // its host finds where it belongs now
+		case d.Host != from && lost: // the volume's own host will place it again
 		case d.Host != from, d.MirrorHost != to, d.MirrorState() != records.MirrorInSync, len(d.OtherInstances) > 0,
 			lost && !d.Mirrored:
 			return records.HostsChangedError(d)
@@ -152,7 +151,7 @@ func TakeOver(tx *records.Tx, i *records.Instance) (ok bool, err error) {
 	if err != nil || to == "" {
 		return false, err
 	}
-	if i.MoveTo != to { // otherwise it has its capacity
+	if i.MoveTo != to { // otherwise the move has already reserved the capacity
 		if err := Reserve(tx, i, to, nil); err != nil {
 			return false, err
 		}

@@ -26,8 +26,8 @@ func PlaceSlot(tx *records.Tx, res *records.CapacityReservation) error {
 	return records.NoCapacityError(&records.Instance{ID: res.ID, Type: res.Type, Zone: res.Zone}, why)
 }
 
-// useReservation releases a slot for an instance that is about to be placed, if a reservation has one on a host that
-// then fits r. It gives the instance and r the reservation's zone.
+// useReservation looks for a matching capacity reservation with a free slot on a host that fits r. If there is one, it
+// releases the slot's capacity for the instance, and sets the zone of i and r to the reservation's.
 func useReservation(tx *records.Tx, i *records.Instance, r *schedule.Request) error {
 	all, err := tx.Reservations()
 	if err != nil || i.ReservedBy != "" {
@@ -58,7 +58,7 @@ func useReservation(tx *records.Tx, i *records.Instance, r *schedule.Request) er
 
 // findSlot returns the position of a free slot that can be used for r, or -1. It prefers a slot on the host own.
 func findSlot(tx *records.Tx, res *records.CapacityReservation, r schedule.Request, own string) (int, error) {
-	r.Zone, r.VCPUs, r.MemoryMiB = res.Zone, 0, 0 // the slot has them
+	r.Zone, r.VCPUs, r.MemoryMiB = res.Zone, 0, 0 // the slot already holds the vCPUs and memory
 	first := max(slices.Index(res.Free, own), 0)
 	for k := range res.Free {
 		n := (first + k) % len(res.Free)

@@ -40,8 +40,8 @@ func (all HostsByID) takes(host string, d *records.Volume) bool {
 		h.Hypervisor == first.Hypervisor && h.Architecture == first.Architecture
 }
 
-// pick returns the first of the preferred hosts that takes a copy, or else any, or an empty string. That is the same
-// one for all volumes of an instance.
+// pick chooses a host for a volume's mirror: the first eligible preferred host, else any eligible host, else "". The
+// fallback is hashed from the instance ID, so all volumes of an instance get the same host.
 func (all HostsByID) pick(tx *records.Tx, d *records.Volume, preferred ...string) (best string, err error) {
 	for _, host := range preferred {
 		if all.takes(host, d) {
@@ -63,7 +63,7 @@ func (all HostsByID) pick(tx *records.Tx, d *records.Volume, preferred ...string
 }
 
 // PlaceNewMirror chooses the host for the mirror of a new instance's volume among the candidates of the launch, which
-// have the account's networks anyway. If none of them takes a copy, the volume's host calls PlaceVolume later.
+// already hold the account's network state. If none is eligible, the volume's host calls PlaceVolume later.
 func PlaceNewMirror(tx *records.Tx, d *records.Volume) error {
 	first, err := tx.Host(d.Host)
 	if first == nil || !d.Mirrored {
@@ -84,7 +84,8 @@ func PlaceNewMirror(tx *records.Tx, d *records.Volume) error {
 	return nil
 }
 
-// PlaceVolume decides where the copy of a volume belongs. i is its instance, or nil.
+// PlaceVolume sets the host that should hold a volume's second copy, either as a permanent mirror or for a migration. i
+// is the volume's instance, or nil.
 func PlaceVolume(tx *records.Tx, d *records.Volume, i *records.Instance) (err error) {
 	var together, to string
 	if d.Mirrored && i != nil {
@@ -94,7 +95,7 @@ func PlaceVolume(tx *records.Tx, d *records.Volume, i *records.Instance) (err er
 	}
 	hosts, err := ReadHosts(tx.View, d.Host, d.MirrorHost, together)
 	switch {
-	case err != nil, d.Error != "", d.Deleting, d.Diverged: // a copy may be all that is left
+	case err != nil, d.Error != "", d.Deleting, d.Diverged: // keep the mirror: it may be the only good copy
 	case i != nil && i.Host != d.Host:
 		d.SetMirrorHost(i.Host, true)
 	case i != nil && i.MoveTo != "" && len(d.OtherInstances) == 0:
@@ -162,7 +163,7 @@ func VolumeHost(tx *records.Tx, zone string, sizeGiB int, inFull bool) (string, 
 	serves := func(h *schedule.Host) bool {
 		return h.Up && !h.Unresponsive && !h.Draining && slices.Contains(h.Zones, zone)
 	}
-	// Always the same host, so that a volume is made where its account has its fast restores.
+	// Prefer one fixed host per account, so that volumes are created where its fast snapshot restore copies are.
 	if err := tx.LoadHome(func(h *schedule.Host) bool {
 		return serves(h) && !h.Cordoned && !h.Disk.Full && h.Disk.Holds(int64(sizeGiB)<<10)
 	}); err != nil {

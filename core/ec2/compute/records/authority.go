@@ -17,6 +17,8 @@ func CopyWork(snapshot string) string { return "ec2:snapshot-copy/" + snapshot }
 // RoleWork identifies the role credentials of the instance during compromise recovery.
 func (i *Instance) RoleWork() string { return "ec2:instance-role/" + i.ID }
 
+// authority declares the EC2 resources that grant access or act later with stored permissions, for review during
+// compromise recovery.
 func authority() []table.AuthorityRows {
 	return []table.AuthorityRows{
 		table.AuthorityOf(InstancePrefix, Schema, func(_ string, i *Instance) []table.Authority {

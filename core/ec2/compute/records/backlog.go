@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// MaxBacklog is the number of pending instances from which the hosts count as behind.
+	// MaxBacklog is the number of pending instances at which the hosts count as overloaded, and launches are throttled.
 	MaxBacklog = 4096
 	// hostBacklog is the most that one host adds to that number, so that a few slow hosts do not slow down the region.
 	hostBacklog = 64
@@ -52,7 +52,7 @@ func (b *backlog) put(name, value []byte) {
 // Progress is the subset of an instance's fields needed by watchers that decode every commit.
 type Progress struct {
 	State   State
-	Host    []byte // part of the row
+	Host    []byte // aliases the row's bytes
 	Changed int64
 }
 

@@ -27,8 +27,8 @@ const (
 	fewHosts         = 32
 	poolHosts        = 8
 	instancesPerPool = 128
-	// A pool grows by the emptiest of this many random hosts, from at most half of the region. The emptiest of all
-	// would be the choice of every concurrent launch.
+	// To grow a pool, sample this many random hosts (at most half of the region) and add the emptiest. Without
+	// sampling, all concurrent launches would pick the same host.
 	sampledHosts = 8
 
 	capacityTimeout = 30 * time.Second // how long a launch waits for a capacityIndex that is behind the metadata store
@@ -134,7 +134,8 @@ func emptiest(hosts []*schedule.Host, n int) []*schedule.Host {
 	return hosts[:min(n, len(hosts))]
 }
 
-// fromIndex calls load with the locked index, once that includes the view. In a small region it loads all hosts.
+// fromIndex calls load with the locked index, after the index has caught up with the transaction's view. In a small
+// region it loads all hosts instead.
 func (tx *Tx) fromIndex(load func(*capacityIndex)) error {
 	x := tx.store.capacity
 	if !x.isLarge() {
@@ -169,7 +170,7 @@ func (tx *Tx) addAll(x *capacityIndex) {
 	}
 }
 
-// LoadCandidates adds hosts to Hosts until enough of them are good for a choice. If none is good, it adds all.
+// LoadCandidates adds hosts to tx.Hosts until enough of them satisfy good. If none does, it adds all hosts.
 func (tx *Tx) LoadCandidates(good func(*schedule.Host) bool) error {
 	if tx.allHosts {
 		return nil
@@ -235,7 +236,8 @@ func (tx *Tx) LoadCandidates(good func(*schedule.Host) bool) error {
 	})
 }
 
-// LoadHome adds a good host to Hosts, or all hosts if none is good. An account gets the same host while that is good.
+// LoadHome adds the account's home host to tx.Hosts: the first host that satisfies good, starting from a position
+// hashed from the account ID. If there is none, it adds all hosts.
 func (tx *Tx) LoadHome(good func(*schedule.Host) bool) error {
 	return tx.fromIndex(func(x *capacityIndex) {
 		first, _ := x.find(placeOf(tx.Account + "/0"))

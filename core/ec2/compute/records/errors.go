@@ -145,7 +145,7 @@ func InvalidMappingf(msg string, args ...any) error {
 	return errs.New(errs.Invalid, InvalidDeviceMapping, msg, args...)
 }
 
-// The methods of this file are for the two hosts of a volume.
+// Errors for a volume's primary and mirror hosts.
 
 // HostsChangedError is the response to a host that acts on a record that has changed.
 func HostsChangedError(d *Volume) error {

@@ -22,7 +22,7 @@ type HostUsage struct {
 	Host
 	UsedVCPUs, UsedMiB int64
 	Lease              time.Duration // 0 if it never had one
-	Expired            bool          // its fenced guests do not run
+	Expired            bool          // the lease has expired, so the host's fenced guests have stopped
 
 	revision, LeaseRevision kv.Index
 }

@@ -10,18 +10,19 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// The coordinator keeps these rows, so that a host need not follow all other hosts.
+// The coordinator summarizes all hosts in these rows, so that a host need not watch every other host's record.
 const (
 	HostDigestPrefix = "compute.A"
 	// HostRangesRow holds all addresses of all hosts: the first and the last address of each range, in 16 bytes each.
 	HostRangesRow = HostDigestPrefix + "r"
-	// HostsChangedRow is empty, and is written some time after the record of any host.
+	// HostsChangedRow has an empty value. It is rewritten some time after any host record changes, to notify watchers.
 	HostsChangedRow = HostDigestPrefix + "c"
-	// RelayPrefix is followed by a block of the network.Pool. The value is the id of the block's relay.
+	// RelayPrefix is followed by an address block of the network.Pool. The value is the ID of the host that relays the
+	// block's traffic.
 	RelayPrefix = HostDigestPrefix + "p"
 )
 
-// MaxLANs is the length of Host.LANs.
+// MaxLANs is the maximum length of Host.LANs.
 const MaxLANs = 64
 
 // RelayRow returns the key of the row that names the relay of a block.
@@ -40,9 +41,12 @@ func RelayedBlock(key []byte) (netip.Prefix, bool) {
 // placingTopic is subscribed to by the hosts that may be waiting for any host to take a volume or a mirror.
 const placingTopic = "placing"
 
-// hostTopic has the record of a host, for that host and for the hosts whose volumes it mirrors.
+// hostTopic returns the topic that carries a host's record. Its subscribers are that host and the hosts whose volumes
+// it mirrors.
 func hostTopic(id string) string { return share.Topic("host", id) }
 
+// hostShares returns the rules for replicating host rows to compute-only nodes. Each row is routed to topics, and a
+// node receives the topics that it subscribes to.
 func hostShares() share.Rules {
 	return share.Rules{
 		{Prefix: HostPrefix, Route: routeHost},
@@ -70,7 +74,7 @@ func routeHost(key, value []byte, to *share.Routes) error {
 	if h.State != HostUp || h.Draining || h.Removed {
 		to.Link(hostTopic(id), placingTopic)
 	}
-	// a Host with only the fields Address and TunnelKey
+	// Other hosts get a summary: a Host with only Address and TunnelKey.
 	fields := []string{"ad", h.Address}
 	if h.TunnelKey != "" {
 		fields = append(fields, "tk", h.TunnelKey)

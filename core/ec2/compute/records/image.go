@@ -146,8 +146,8 @@ func (img *Image) HasSnapshot(snapshot string) bool {
 	return slices.ContainsFunc(img.Mappings(), func(m Mapping) bool { return m.Snapshot == snapshot })
 }
 
-// KernelID returns the id of the kernel that is booted, or an empty string. It has the digits of the image that brought
-// it.
+// KernelID returns the id of the kernel that is booted, or an empty string. The ID shares its digits with the image for
+// which the kernel was first stored.
 func (src *Source) KernelID() string { return src.Kernel.id(ids.Kernel) }
 
 // RAMDiskID is like KernelID, for the initrd.
@@ -186,8 +186,8 @@ func (t *Import) End(status, message string, now time.Time) {
 	}
 }
 
-// ImportedSnapshot returns the snapshot that stands for the disk of an imported image, or nil for other images. It has
-// no row and no chunks, and goes with its image. Like every snapshot, it is shared separately from the image.
+// ImportedSnapshot returns a synthetic snapshot for the disk of an imported image, or nil for other images. It has no
+// row and no chunks, and is deleted with its image. Like every snapshot, it is shared separately from the image.
 func (img *Image) ImportedSnapshot() *Snapshot {
 	if len(img.Disks) > 0 || !img.IsMachine() || img.Recycled ||
 		img.State != ImageAvailable && img.State != ImageDisabled {

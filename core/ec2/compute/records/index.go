@@ -114,7 +114,7 @@ func visibleTerms(kind string, viewers []string, owner string) (terms []string) 
 	return terms
 }
 
-// Selection describes which of the resources that an account may see a listing wants.
+// Selection narrows a listing to some of the resources that an account may see.
 type Selection struct {
 	Account string
 	// IDs, if not nil, are the resources, sorted. Those that the account cannot see are skipped. The other fields then
@@ -125,7 +125,8 @@ type Selection struct {
 	After  string // the listing begins after this id
 }
 
-// each calls f with the ids of a selection of a kind in the index, and of some resources that are not selected.
+// each calls f with the IDs that the index lists for sel. They are a superset of the selection, so f must check each
+// resource.
 func (s *Store) each(v kv.View, kind string, sel Selection, f func(id string) (bool, error)) error {
 	if sel.IDs != nil {
 		return eachID(sel.IDs, f)
@@ -219,7 +220,8 @@ func (s *Store) visibleSnapshot(v kv.View, account, id string) (*Snapshot, kv.In
 	return p, rev, nil
 }
 
-// eachImageUnder calls f with the images that have a term, and perhaps with some that have got the term after v.
+// eachImageUnder calls f with the images indexed under term. The index may be ahead of v, so f may also get images that
+// do not match in v.
 func (s *Store) eachImageUnder(v kv.View, term string, f func(*Image, kv.Index) error) error {
 	return s.index.Each(v, []string{term}, "", func(id string) (bool, error) {
 		img, rev, err := GetImage(v, id)
@@ -230,8 +232,8 @@ func (s *Store) eachImageUnder(v kv.View, term string, f func(*Image, kv.Index) 
 	})
 }
 
-// EachImageUsing calls f with the registered images of all accounts that have a snapshot, a kernel or a RAM disk, until
-// f returns an error.
+// EachImageUsing calls f with the registered images of all accounts that use the snapshot, kernel or RAM disk with the
+// given ID, until f returns an error.
 func (tx *Tx) EachImageUsing(id string, f func(*Image) error) error {
 	return tx.store.eachImageUnder(tx.View, imagesUsing+id, func(img *Image, _ kv.Index) error {
 		if img.HasSnapshot(id) || slices.Contains([]string{img.Source.KernelID(), img.Source.RAMDiskID()}, id) {

@@ -68,7 +68,8 @@ func GetInstance(r Reader, account, id string) (*Instance, kv.Index, error) {
 	return i, v.Revision, nil
 }
 
-// Delay is the transition behind Delay.
+// Delay records text as the reason why the instance is still pending. It does nothing unless boot is the number of the
+// current start.
 func (i *Instance) Delay(boot uint32, text string) (changed bool) {
 	why := NewReason(ReasonInternal, text)
 	if i.State != Pending || i.Desired != Running || i.Boot != boot || i.Reason == why {
@@ -83,7 +84,7 @@ func (i *Instance) dropMemory() {
 	i.Hibernated, i.Reason = false, NewReason(ReasonUserShutdown, "User initiated shutdown")
 }
 
-// HibernatedError is the error for a change that the saved memory would not fit.
+// HibernatedError returns the error for a change that is incompatible with a hibernated instance's saved memory.
 func (i *Instance) HibernatedError() error {
 	return errs.New(errs.Conflict, IncorrectState,
 		"The instance '%s' is hibernated. Start it first, or stop it with Force to drop its memory.", i.ID).On(i.ID)
@@ -102,7 +103,7 @@ func (i *Instance) reservedHosts() []string {
 	return []string{i.Host, i.MoveTo}
 }
 
-// AssignedTo returns the hosts that are told of an instance. i may be nil.
+// AssignedTo returns the instance's host and, during a migration, its destination host. i may be nil.
 func (i *Instance) AssignedTo() []string {
 	switch {
 	case i == nil || i.State == Terminated:
@@ -113,7 +114,7 @@ func (i *Instance) AssignedTo() []string {
 	return []string{i.Host, i.MoveTo}
 }
 
-// Associate returns the profile with a new association, or nil for nil.
+// Associate returns a copy of the profile with a new association ID, or nil if p is nil.
 func (p *Profile) Associate() *Profile {
 	if p == nil {
 		return nil
@@ -152,12 +153,12 @@ func (m MetadataOptions) OrDefault(img *Image) MetadataOptions {
 	return m
 }
 
-// Recoverable reports whether the instance may start on another host when its own is lost. An instance stays fenced
-// if its owner turns recovery off while it runs.
+// Recoverable reports whether the instance may start on another host when its own is lost. Fenced alone is not enough,
+// because it stays set if the owner disables recovery on a running instance.
 func (i *Instance) Recoverable() bool { return i.Fenced && !i.NoRecovery }
 
-// HasAllPorts reports whether the VM has a port for every volume that an instance can have. Each port slows the start
-// and takes memory of the host, so the small instance types have fewer.
+// HasAllPorts reports whether the VM has a hot-plug port for every volume that an instance can have. Each port slows
+// the start and takes host memory, so the small instance types have fewer.
 func (i *Instance) HasAllPorts() bool { return i.MemoryMiB >= 2048 }
 
 // Attachment returns the attachment of a volume, or nil.
@@ -188,7 +189,8 @@ func (tx *Tx) updateHosts(before, after *Instance) error {
 			return NoCapacityError(after, "its host is gone")
 		}
 		vcpus, memory := h.VCPUs, h.MemoryMiB
-		if after.Desired != Running { // it ends before it could leave a full host
+		// Skip the capacity check: the instance is stopping before it could leave a full host.
+		if after.Desired != Running {
 			vcpus, memory = math.MaxInt64, math.MaxInt64
 		}
 		tx.AddToCounter(string(usedVCPUsRow(id)), int64(after.VCPUs), vcpus)
@@ -207,7 +209,7 @@ func (tx *Tx) updateHosts(before, after *Instance) error {
 	return tx.updateGroups(before, after)
 }
 
-// UserDataContext returns the context that the user data of an instance is sealed for.
+// UserDataContext returns the encryption context for an instance's user data.
 func UserDataContext(instance string) string { return "user-data/" + instance }
 
 // OpenUserData returns the user data in plaintext; nil if the instance has none.

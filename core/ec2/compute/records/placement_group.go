@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// GroupInTx is a group with the changes of one commit. That commit holds only if no other has changed the group, so two
-// launches cannot both take the last free host.
+// GroupInTx is a placement group with one transaction's changes. The commit fails if the group was changed
+// concurrently, so two launches cannot both take the last free host.
 type GroupInTx struct {
 	PlacementGroup
 	Revision kv.Index

@@ -47,8 +47,8 @@ type Instance struct {
 	PublicKey string `msg:"pk,omitempty"` // in OpenSSH's format, copied at launch
 
 	// At most one of these is set. Read them by OpenUserData.
-	PlainUserData  []byte `msg:"ud,omitempty"`  // only in retired data; see IndexOnce
-	SealedUserData []byte `msg:"sud,omitempty"` // for UserDataContext
+	PlainUserData  []byte `msg:"ud,omitempty"`  // only in an obsolete format; see IndexOnce
+	SealedUserData []byte `msg:"sud,omitempty"` // encrypted with UserDataContext
 
 	RootName string `msg:"rn"`
 	Disks    []Disk `msg:"dk,omitempty"`
@@ -77,7 +77,7 @@ type Instance struct {
 	Force   bool   `msg:"fo,omitempty"` // stop without asking the guest to shut down
 	Boot    uint32 `msg:"bo"`
 	Reboots uint32 `msg:"rb,omitempty"`
-	Imaging string `msg:"ig,omitempty"` // the image for which the guest is to shut down and start again
+	Imaging string `msg:"ig,omitempty"` // ID of the image being created, for which the guest must restart
 
 	// The actual state.
 	State State  `msg:"st"`
@@ -89,20 +89,20 @@ type Instance struct {
 	Changed          int64  `msg:"ch,omitempty"` // when State last changed, unix milliseconds
 	TransitionReason string `msg:"tt,omitempty"` // StateTransitionReason
 
-	// Among several hosts.
+	// Placement, failover and migration.
 	Placement   Placement `msg:"pg,omitzero"`
 	Fenced      bool      `msg:"fe,omitempty"` // its guest runs only while its host has a lease
 	MoveTo      string    `msg:"mt,omitempty"` // the host that it is moving to
 	MoveNumber  uint32    `msg:"mu,omitempty"` // distinguishes one move from the next
 	MoveError   string    `msg:"me,omitempty"` // why it could not move, for the operator
-	FailedDrain int64     `msg:"fd,omitempty"` // the Host.DrainedAt of a drain that does not try it again
+	FailedDrain int64     `msg:"fd,omitempty"` // Host.DrainedAt of the last drain that failed to move it
 	Restart     bool      `msg:"rt,omitempty"` // it is stopping only to move
 
 	Checks StatusChecks `msg:"sc,omitzero"` // the last report of its host; Status says whether that still holds
 
 	// interface changes that its host has yet to make, in this order
 	InterfaceChanges []InterfaceChange `msg:"nc,omitempty"`
-	Fleet            string            `msg:"fl,omitempty"` // the id of the fleet that watches over it
+	Fleet            string            `msg:"fl,omitempty"` // ID of the fleet that manages it
 	SpotRequest      string            `msg:"sr,omitempty"` // empty for an On-Demand Instance
 	OneTime          bool              `msg:"ot,omitempty"` // a one-time Spot instance, which cannot be stopped
 
@@ -191,7 +191,7 @@ type Disk struct {
 	Attached int64  `msg:"a,omitempty"` // unix milliseconds
 	State    string `msg:"e,omitempty"` // Attaching, Detaching or Busy; empty if it is attached
 	Force    bool   `msg:"f,omitempty"` // detach even if the guest does not release it
-	Plugged  uint32 `msg:"p,omitempty"` // the start of the instance during which it was attached, if any
+	Plugged  uint32 `msg:"p,omitempty"` // Instance.Boot when it was hot-plugged, or 0
 }
 
 // Profile is the instance profile of an instance. IAM knows its role.
@@ -244,7 +244,7 @@ type Image struct {
 	DiskPublic bool     `msg:"dpu,omitempty"`
 	DiskShared []string `msg:"dsh,omitempty"`
 
-	// Owner, if set, is shown as the owner's id instead of Account, and is the id of no account.
+	// Owner, if set, is displayed as the owner's ID instead of Account. It is never the ID of a local account.
 	Owner string `msg:"ow,omitempty"`
 
 	// Deregistration protection.
@@ -282,7 +282,7 @@ type Source struct {
 	Initrd  Blob   `msg:"i"`
 	Cmdline string `msg:"c,omitempty"`
 	UEFI    bool   `msg:"u,omitempty"`
-	// Variables is the firmware's store of variables as a host has last reported it, compressed with zstd.
+	// Variables is the UEFI variable store as last reported by a host, compressed with zstd.
 	Variables []byte `msg:"v,omitempty"`
 }
 
@@ -306,7 +306,7 @@ type Import struct {
 	Platform     string `msg:"pl,omitempty"`
 	Format       string `msg:"fm,omitempty"`
 	Snapshot     string `msg:"sn,omitempty"` // instead of Image
-	KeyARN       string `msg:"ka,omitempty"` // key ARN of the key that encrypts it
+	KeyARN       string `msg:"ka,omitempty"` // ARN of the KMS key that encrypts the result
 	Bucket       string `msg:"bu"`
 	Key          string `msg:"ke"`
 	Size         int64  `msg:"sz,omitempty"`
@@ -316,7 +316,7 @@ type Import struct {
 	Progress     int    `msg:"pr,omitempty"`
 	Created      int64  `msg:"cr"`
 	Ended        int64  `msg:"en,omitempty"`
-	// Who asked, as iam.Service.Lasting names it; the object is read with its permissions.
+	// The requester, as encoded by iam.Service.Lasting. The object is read with that principal's permissions.
 	Principal string `msg:"pc"`
 
 	OtherLocations []Location `msg:"mo,omitempty"` // the objects after the first
@@ -334,14 +334,14 @@ type VolumeImport struct {
 	SizeGiB int    `msg:"s"`
 	URL     string `msg:"u"`           // URL of the manifest, without a query
 	Format  string `msg:"f"`           // format of the disk image, as the client has declared
-	Bytes   int64  `msg:"b"`           // likewise
+	Bytes   int64  `msg:"b"`           // size of the disk image, as declared by the client
 	ID      string `msg:"i,omitempty"` // ID of the volume, once the task is completed
 }
 
 // BundleKey is the key pair for which an account encrypts its bundles.
 type BundleKey struct {
 	Certificate string `msg:"c"` // PEM
-	Sealed      []byte `msg:"s"` // the private key in PEM, sealed for the row
+	Sealed      []byte `msg:"s"` // PEM private key, encrypted with the row key as context
 }
 
 // Location is an object in a user's bucket.
@@ -363,7 +363,7 @@ type Host struct {
 	MemoryMiB    int64    `msg:"mm"`
 	BootID       string   `msg:"bi,omitempty"` // the kernel's boot ID
 	Address      string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single node
-	// Its other IPv4 addresses, which the other hosts close to their guests.
+	// Its other IPv4 addresses, which other hosts block their guests from reaching.
 	OtherAddresses []string `msg:"fa,omitempty"`
 	Disk           HostDisk `msg:"dk,omitzero"`
 	// The public key with which it encrypts packets between hosts, in base64. Empty without encryption.

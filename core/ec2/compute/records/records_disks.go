@@ -15,7 +15,7 @@ type Volume struct {
 	Type       string    `msg:"t"`
 	IOPS       int       `msg:"io,omitempty"`
 	Throughput int       `msg:"th,omitempty"` // MiB/s
-	LimitIOPS  bool      `msg:"li,omitempty"` // the owner named IOPS, so the hypervisor enforces it
+	LimitIOPS  bool      `msg:"li,omitempty"` // IOPS was requested explicitly, so the hypervisor enforces it
 	LimitBytes bool      `msg:"lb,omitempty"` // the same for Throughput
 	AutoIO     bool      `msg:"ai,omitempty"` // AutoEnableIO
 	Created    int64     `msg:"cr"`
@@ -25,7 +25,7 @@ type Volume struct {
 	MultiAttach    bool     `msg:"ma,omitempty"` // it is one raw file, which several VMs can write
 	OtherInstances []string `msg:"ot,omitempty"` // the further instances that it is attached to
 
-	// The groups are flattened: their fields are keys of the volume's own map.
+	// The embedded structs are flattened into the volume's MessagePack map.
 	Mirror `msg:",flatten"`
 	Origin `msg:",flatten"`
 	Fill   `msg:",flatten"`
@@ -79,8 +79,8 @@ type Fill struct {
 	FillError     string `msg:"sa,omitempty"` // why a block cannot be read
 }
 
-// Layers describes the files of a volume, which are numbered from the oldest to the newest, and the snapshots that need
-// them. See [LayerState].
+// Layers describes a volume's stack of copy-on-write files, which are numbered from the oldest to the newest, and the
+// snapshots that need them. See [LayerState].
 type Layers struct {
 	Layer            uint32   `msg:"ly,omitempty"` // the highest number that was given out
 	Top              uint32   `msg:"tp,omitempty"` // the newest layer that the host has reported
@@ -90,7 +90,7 @@ type Layers struct {
 	Unmerged         bool     `msg:"um,omitempty"` // there are layers that no snapshot needs
 }
 
-// Freeze is the instant of a snapshot. The snapshot holds the layers of the volume below Layer.
+// Freeze marks a snapshot's point in time. Writes after it go to Layer, so the snapshot consists of the layers below.
 type Freeze struct {
 	Snapshot string   `msg:"s,omitempty"`
 	Layer    uint32   `msg:"l,omitempty"`
@@ -126,7 +126,7 @@ type Content struct {
 	Key      SealedKey `msg:"k"`
 }
 
-// Snapshot is the content of a volume at one instant. Its blocks are the map of the chunk store that has its id.
+// Snapshot is the content of a volume at one instant. Its blocks are in the chunk store, in the map with the same ID.
 type Snapshot struct {
 	ID          string    `msg:"id"`
 	Account     string    `msg:"ac"`
@@ -134,7 +134,7 @@ type Snapshot struct {
 	Image       string    `msg:"im,omitempty"` // the image that it was made for
 	Description string    `msg:"de,omitempty"`
 	SizeGiB     int       `msg:"s"`
-	Bytes       int64     `msg:"by,omitempty"` // in blocks that are not zeros; while pending, as many as it may store
+	Bytes       int64     `msg:"by,omitempty"` // size of the non-zero blocks; an upper bound while pending
 	Key         SealedKey `msg:"ky"`
 	State       string    `msg:"st"`
 	Message     string    `msg:"ms,omitempty"` // why it failed
@@ -154,18 +154,18 @@ type Snapshot struct {
 	Ancestor string        `msg:"an,omitempty"` // the Lineage of its source or its parent
 	Remote   *RemoteSource `msg:"rm,omitempty"` // set for a copy from the paired region
 
-	// Of StartSnapshot.
+	// Set for snapshots written through the EBS direct APIs (StartSnapshot).
 	Parent  string `msg:"pa,omitempty"`
 	Timeout int    `msg:"to,omitempty"` // minutes without a block after which it fails
-	Written int64  `msg:"wr,omitempty"` // time of the last block, to the minute; 0 until blocks are taken
+	Written int64  `msg:"wr,omitempty"` // time of the last block, to the minute; 0 until blocks are accepted
 }
 
-// RemoteSource says from where in the paired region a copy has its content.
+// RemoteSource describes the source of a snapshot copy from the paired region.
 type RemoteSource struct {
 	Region   string `msg:"r"`
 	Claim    string `msg:"c,omitempty"` // a snapshot.Claim in JSON, while the copy is pending
 	Disk     Blob   `msg:"d"`           // the size and the hash of the source, if that is the disk of an imported image
-	LockDays int    `msg:"l,omitempty"` // for how long the copy is locked from its completion on
+	LockDays int    `msg:"l,omitempty"` // days for which the copy is locked once it completes
 }
 
 // FastRestore asks the host of a zone to cache a snapshot, as the backing file of new volumes.
@@ -189,8 +189,8 @@ type Lock struct {
 
 // Tier indicates whether a snapshot is archived.
 type Tier struct {
-	Archived int64 `msg:"a,omitempty"` // since when
-	Restored int64 `msg:"r,omitempty"` // until when it can be used nevertheless
+	Archived int64 `msg:"a,omitempty"` // when it was archived
+	Restored int64 `msg:"r,omitempty"` // when a temporary restore expires
 	Changed  int64 `msg:"c,omitempty"`
 }
 
@@ -224,7 +224,7 @@ type MetadataDefaults struct {
 	HopLimit int    `msg:"h,omitempty"`
 	Endpoint string `msg:"e,omitempty"`
 	Tags     string `msg:"g,omitempty"`
-	Enforced string `msg:"f,omitempty"` // enabled: no instance may be given optional tokens
+	Enforced string `msg:"f,omitempty"` // "enabled" if all instances must require IMDSv2
 }
 
 // IsZero reports whether the account has no preference at all.
@@ -233,10 +233,10 @@ func (d MetadataDefaults) IsZero() bool { return d == MetadataDefaults{} }
 // Rule is a retention rule of the Recycle Bin.
 type Rule struct {
 	ID          string `msg:"id"`
-	Kind        string `msg:"ki"` // the prefix of the ids that it is for
+	Kind        string `msg:"ki"` // ID prefix of the resource type that the rule applies to
 	Description string `msg:"de,omitempty"`
 	Days        int    `msg:"dy"`
-	// A resource needs one of them, unless there is none; an empty value matches all.
+	// If Include is not empty, a resource must have one of its tags. An empty tag value matches any value.
 	Include    []Tag `msg:"in,omitempty"`
 	Exclude    []Tag `msg:"ex,omitempty"`
 	Tags       []Tag `msg:"ta,omitempty"` // tags of the rule itself
@@ -250,7 +250,7 @@ type Tag struct {
 	Value string `msg:"v,omitempty"`
 }
 
-// Recycled is the stay of a volume, a snapshot or an image in the Recycle Bin.
+// Recycled records when a volume, snapshot or image entered the Recycle Bin, and when it expires.
 type Recycled struct {
 	ID      string `msg:"id"`
 	Account string `msg:"ac"`
@@ -260,11 +260,11 @@ type Recycled struct {
 
 // Export is a task of ExportImage or CreateStoreImageTask. It has the states of an import.
 type Export struct {
-	ID          string `msg:"id"` // the ID of the image, if it is stored
+	ID          string `msg:"id"` // for CreateStoreImageTask, the image's ID
 	Account     string `msg:"ac"`
 	Image       string `msg:"im"`
 	Description string `msg:"de,omitempty"`
-	Format      string `msg:"fm,omitempty"` // raw, vmdk or vhd; empty if the image is stored
+	Format      string `msg:"fm,omitempty"` // raw, vmdk or vhd; empty for CreateStoreImageTask
 	Bucket      string `msg:"bu"`
 	Prefix      string `msg:"px,omitempty"`
 	ObjectTags  []Tag  `msg:"ot,omitempty"`
@@ -274,7 +274,7 @@ type Export struct {
 	Progress    int    `msg:"pr,omitempty"`
 	Created     int64  `msg:"cr"`
 
-	// Of a task of BundleInstance, whose Image is temporary.
+	// Set for a BundleInstance task, whose Image is temporary.
 	Instance string `msg:"in,omitempty"`
 	Updated  int64  `msg:"up,omitempty"` // unix milliseconds
 }

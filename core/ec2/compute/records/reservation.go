@@ -14,9 +14,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// CapacityReservation keeps capacity for instances of one type in one zone. A free slot counts like a running instance,
-// on its host and for its account's vCPUs. An instance replaces a slot, and leaves a slot behind when it stops, each in
-// one commit. So nobody else can take the capacity in between.
+// CapacityReservation keeps capacity for instances of one type in one zone. A slot is the capacity for one instance. A
+// free slot counts like a running instance against its host's capacity and its account's vCPU quota. An instance
+// replaces a slot, and leaves a slot behind when it stops, each in one commit. So nobody else can take the capacity in
+// between.
 type CapacityReservation struct {
 	ID, Type, Zone   string
 	Architectures    []string
@@ -173,8 +174,8 @@ func indexReservation(rest string, value []byte) ([]controlstore.Entry, error) {
 	return all, nil
 }
 
-// UnsettledReservations returns the accounts of the reservations that are due or have a free slot on a host that is not
-// open, by the ids of these reservations.
+// UnsettledReservations returns the reservations that need attention, as a map from ID to account. They are either due,
+// or have a free slot on a host that does not accept instances.
 func (s *Store) UnsettledReservations(v kv.View) (map[string]string, error) {
 	found := map[string]string{}
 	add := func(rest string) (bool, error) {

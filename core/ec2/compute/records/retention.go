@@ -69,7 +69,7 @@ func (r *Rule) CheckUnlocked(now kv.Time) error {
 	return nil
 }
 
-// Lock locks a rule. Unlocking it will take some days, which cannot be changed while a lock lasts.
+// Lock locks a rule with an unlock delay of days. The delay cannot be changed while the rule is locked.
 func (r *Rule) Lock(days int, now kv.Time) error {
 	if err := r.CheckUnlocked(now); err != nil && days != r.UnlockDays {
 		return err

@@ -91,7 +91,7 @@ func InstanceRow(account, instance string) []byte { return []byte(InstancePrefix
 // ImageRow is the key of an image.
 func ImageRow(id string) []byte { return []byte(ImagePrefix + id) }
 
-// TerminatedRow is the key of the row that has a terminated instance removed later.
+// TerminatedRow is the key of the row that schedules the removal of a terminated instance.
 func TerminatedRow(at int64, account, instance string) []byte {
 	return append(keys.AppendUint64([]byte(TerminatedPrefix), uint64(at)), account+instance...)
 }
@@ -139,7 +139,7 @@ func VolumeCountRow(account string) []byte { return []byte(CounterPrefix + accou
 // SnapshotCountRow is the key of the counter of an account's snapshots.
 func SnapshotCountRow(account string) []byte { return []byte(CounterPrefix + account + "/snapshots") }
 
-// BlockBytesRow is the key of the counter of the bytes that a pending snapshot of StartSnapshot has taken.
+// BlockBytesRow is the key of the counter of bytes written to a pending snapshot through the EBS direct APIs.
 func BlockBytesRow(account, snapshot string) []byte {
 	return []byte(CounterPrefix + account + "/blocks/" + snapshot)
 }
@@ -265,7 +265,7 @@ func SplitTerminated(row []byte) (account, id string, ok bool) {
 	return rest[8 : 8+AccountIDLength], rest[8+AccountIDLength:], true
 }
 
-// RecycledRow is the key of a resource's stay in the Recycle Bin.
+// RecycledRow is the key of a resource's Recycle Bin entry.
 func RecycledRow(account, id string) []byte { return []byte(RecycledPrefix + account + id) }
 
 // RuleRow is the key of a retention rule.

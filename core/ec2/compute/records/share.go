@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// shares describes which rows a compute-only host follows: its own instances and volumes, its work, and the images that
-// its accounts can launch.
+// shares defines a compute-only host's share, the subset of rows that is replicated to it: its own instances and
+// volumes, its work, and the images that its accounts can launch.
 func shares() share.Rules {
 	all := share.Rules{
 		{Prefix: ImagePrefix, Route: routeImage},
@@ -47,7 +47,7 @@ func routeInstance(key, value []byte, to *share.Routes) error {
 	case Terminated: // its host keeps the console while that row exists
 		to.Add(TerminatedRow(i.Changed, i.Account, i.ID), share.Node(i.Host))
 	case Stopped:
-	default: // an Instance with only the field Host
+	default: // other hosts get a summary: an Instance with only Host set
 		to.Summary = msgp.AppendString(msgp.AppendString(msgp.AppendMapHeader([]byte{byte(Schema)}, 1), "ho"), i.Host)
 	}
 	return nil
@@ -82,8 +82,8 @@ func routeVolume(key, value []byte, to *share.Routes) error {
 // HasShare reports whether this node follows only its share of the rows.
 func (s *Store) HasShare() bool { return kv.ShareOf(s.kv) != nil }
 
-// HostView is like View, but the snapshot may have only the rows that [Shares] gives to a host. It is as current as any
-// other, and costs that host one small call however much f reads.
+// HostView is like View, but the view may contain only the host's share. It is as up to date as any other view, and
+// costs that host one small RPC regardless of how much f reads.
 func (s *Store) HostView(ctx context.Context, host string, f func(kv.View) error) error {
 	if own := kv.ShareOf(s.kv); own != nil && own.Node() != host {
 		return s.View(ctx, f)

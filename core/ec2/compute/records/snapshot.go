@@ -46,7 +46,8 @@ func (p *Snapshot) Content() *Content {
 	return &Content{Snapshot: p.ID, Account: p.Account, SizeGiB: p.SizeGiB, Key: p.Key}
 }
 
-// IsImportedDisk reports whether the snapshot only stands for the disk of an imported image, and has no chunks.
+// IsImportedDisk reports whether the snapshot is a synthetic one that represents an imported image's disk. Such a
+// snapshot has no row or chunks of its own.
 func (p *Snapshot) IsImportedDisk() bool { return p.State == SnapshotCompleted && p.Completed == 0 }
 
 // MovesData reports whether a pending snapshot gets its blocks by reading and writing all data of its source. Otherwise
@@ -123,7 +124,8 @@ func (l *Lock) State(now time.Time) string {
 // InArchive reports whether the snapshot has to be restored before it can be used.
 func (t *Tier) InArchive(now time.Time) bool { return t.Archived != 0 && t.Restored <= Millis(now) }
 
-// TimedOut reports whether a snapshot of StartSnapshot has received no block for longer than its timeout.
+// TimedOut reports whether a snapshot created by StartSnapshot (EBS direct APIs) has received no block for longer than
+// its timeout.
 func (p *Snapshot) TimedOut(now time.Time) bool {
 	return p.State == SnapshotPending && p.Timeout > 0 && now.After(p.deadline())
 }
@@ -132,8 +134,8 @@ func (p *Snapshot) deadline() time.Time {
 	return Time(max(p.Started, p.Written)).Add(time.Duration(p.Timeout+1) * time.Minute)
 }
 
-// SourceSnapshot returns a snapshot whose content the commit is going to need, and makes the commit fail if it is
-// deleted before. The snapshots of img, which may be nil, need no permission of their own.
+// SourceSnapshot returns a snapshot to use as a data source, and makes the commit fail if the snapshot is deleted
+// concurrently. If img is not nil, its snapshots are accessible without a separate permission check.
 func (tx *Tx) SourceSnapshot(id string, img *Image) (p *Snapshot, err error) {
 	var rev kv.Index
 	switch {
@@ -175,7 +177,8 @@ func (tx *Tx) PutSnapshot(p *Snapshot, rev kv.Index) {
 	tx.Batch.Put(SnapshotRow(p.ID), Schema.Encode(p))
 }
 
-// HoldSnapshot writes a snapshot that an image gets as it is, so that a deletion which has not seen the image fails.
+// HoldSnapshot rewrites a snapshot unchanged when a new image references it. The new revision makes a concurrent
+// deletion, which has not seen the image, fail.
 func (tx *Tx) HoldSnapshot(p *Snapshot, rev kv.Index) {
 	tx.Batch.IfRevision(SnapshotRow(p.ID), rev)
 	tx.PutOnce(SnapshotRow(p.ID), Schema.Encode(p))
@@ -201,9 +204,10 @@ const ComplianceMode = "compliance"
 const GovernanceMode = "governance"
 
 const (
-	// QuiesceTag with the value true is the consent of an instance's owner to the use of its guest agent.
+	// QuiesceTag, set to "true" on an instance, allows using its guest agent to freeze file systems for snapshots.
 	QuiesceTag = "aureole:freeze-file-systems"
-	// QuiescedTag says on a snapshot of such an instance whether the file systems were frozen: true or false.
+	// QuiescedTag is set on such an instance's snapshots. It records whether the file systems were frozen: true or
+	// false.
 	QuiescedTag = "aws:aureole:file-systems-frozen"
 )
 

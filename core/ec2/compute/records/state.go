@@ -77,7 +77,8 @@ func (i *Instance) Start(now time.Time) (changed bool, err error) {
 		i.Enter(Pending, now)
 		i.Desired, i.Force, i.Fenced, i.Restart = Running, false, false, false
 		for n := range i.Disks {
-			if d := &i.Disks[n]; i.Hibernated && d.Plugged == i.Boot { // it keeps its spare port
+			// A hot-plugged disk keeps its port across hibernation.
+			if d := &i.Disks[n]; i.Hibernated && d.Plugged == i.Boot {
 				d.Plugged++
 			}
 		}
@@ -204,7 +205,7 @@ type ObservationKind uint8
 
 // The observations.
 const (
-	ObservedRunning    ObservationKind = iota + 1 // the guest runs, since the start that Boot numbers
+	ObservedRunning    ObservationKind = iota + 1 // the guest is running
 	ObservedStopped                               // the VM stopped as requested
 	ObservedShutdown                              // the guest shut itself down
 	ObservedCrashed                               // the guest or its emulator crashed
@@ -213,7 +214,7 @@ const (
 	ObservedRebooted                              // the reboots up to Reboots are done
 	ObservedGone                                  // nothing of the instance is left on the host
 	ObservedHibernated                            // the VM stopped as requested, and its memory is saved
-	// The guest was shut down for the image that Text names, and is as desired again.
+	// The guest was shut down to create the image whose ID is in Text, and is back in its desired state.
 	ObservedImaged
 	ObservedFenced   // the guest stops when the lease of its host ends
 	ObservedPowerCut // the guest did not shut down when asked, and the host powered it off or reset it
@@ -240,7 +241,7 @@ func (i *Instance) Observe(now time.Time, s Observation) (changed bool) {
 			return false
 		}
 		i.Enter(Running, now)
-		i.HasRun, i.Hibernated, i.Reason = true, false, Reason{} // removes the reason of a delay
+		i.HasRun, i.Hibernated, i.Reason = true, false, Reason{} // clears a reason set by Delay
 		return true
 	case ObservedFenced:
 		changed, i.Fenced = !i.Fenced, true

@@ -20,8 +20,8 @@ type Config struct {
 	// Disabled returns why this region cannot run VMs at the moment, or an empty string if it can. A nil function means
 	// that it always can. Without VMs, instances can be read but not created or changed.
 	Disabled func() string
-	// NoHypervisor indicates that this server was not asked to run VMs, so that waiting does not help while it is
-	// disabled.
+	// NoHypervisor means that this server is not configured to run VMs, so Disabled is permanent and clients should not
+	// retry.
 	NoHypervisor bool
 	// Unresponsive reports whether a host does not respond at the moment. It may be nil.
 	Unresponsive func(host string) bool
@@ -36,7 +36,7 @@ type Store struct {
 	instanceCache recordCache[*Instance] // decoded instances, for listings
 	hostCache     recordCache[*Host]
 	index         *controlstore.Index
-	capacity      *capacityIndex // nil on a node with a share
+	capacity      *capacityIndex // nil on a compute-only node
 }
 
 // NewStore returns a Store. Call [Store.OpenIndex] next.
@@ -49,7 +49,7 @@ func NewStore(c Config) *Store {
 // Network returns the service whose interfaces and addresses change in the same commits as the instances.
 func (s *Store) Network() *network.Service { return s.cfg.Network }
 
-// Time returns the time for decisions that delete something or end a protection; see [kv.TimeOf].
+// Time returns the clock reading to use for expiring data or locks; see [kv.TimeOf].
 func (s *Store) Time() kv.Time { return kv.TimeOf(s.kv) }
 
 // Quotas returns the quotas of accounts.
@@ -98,7 +98,7 @@ func (s *Store) EvictInstance(row []byte) { s.instanceCache.drop(row) }
 // CachedInstances returns how many decoded instances the cache holds.
 func (s *Store) CachedInstances() int { return s.instanceCache.size() }
 
-// meterCounts shows the counters that a Tx keeps as the usage of their quotas.
+// meterCounts registers the counters that Tx maintains as the usage meters of their quotas.
 func (s *Store) meterCounts() {
 	for name, row := range map[quota.Name]func(account string) []byte{
 		quota.Instances: instanceCountRow, quota.VCPUs: vcpusRow, quota.Volumes: VolumeCountRow,
@@ -148,7 +148,8 @@ func (s *Store) DecodeInstance(key, value []byte, rev kv.Index) (*Instance, erro
 	return i, nil
 }
 
-// Latest returns a reader without a snapshot. On a compute-only node a snapshot costs two more calls.
+// Latest returns a reader whose every Get sees the latest commit, with no consistency between reads. On a compute-only
+// node it saves the two extra RPCs of a view.
 func (s *Store) Latest(ctx context.Context) Reader {
 	return readerFunc(func(row []byte) (kv.Value, error) { return s.kv.Get(ctx, kv.Control, row) })
 }

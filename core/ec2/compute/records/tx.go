@@ -50,7 +50,7 @@ func (s *Store) Begin(v kv.View, b *kv.Batch, account string) *Tx {
 		limits: map[string]int64{}, uses: useSet{}, Clock: s.Time()}
 }
 
-// UpdateTx is like [Store.Update] with a Tx for an account, which it finishes.
+// UpdateTx is like [Store.Update], but passes plan a Tx for the account and calls Finish afterwards.
 func (s *Store) UpdateTx(ctx context.Context, op, account string, plan func(*Tx) error) error {
 	var tx *Tx
 	err := s.Update(ctx, op, func(v kv.View, b *kv.Batch) error {
@@ -226,7 +226,8 @@ func (tx *Tx) Settings() (Settings, error) {
 // TagCheck returns an error unless the caller may give tags to the resource that it creates.
 type TagCheck func(tags.Set) error
 
-// InheritTags returns the tags of a resource, changed by more, if allow accepts them.
+// InheritTags returns the tags for a new resource: the tags of resource id, overridden by more. It fails if allow
+// rejects the result.
 func (tx *Tx) InheritTags(id string, more tags.Set, allow TagCheck) (tags.Set, error) {
 	have, err := tags.Of(tx.View, tx.Account, id)
 	if err != nil {

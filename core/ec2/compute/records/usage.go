@@ -19,7 +19,7 @@ import (
 // that a batch changes, and charges the difference in the same commit. [Store.Recount] evaluates it for all rows. So no
 // writer can forget to update a counter. A task reserves quota by writing a size to its record before it stores data.
 
-// countedQuotas returns the quotas whose counters follow from records.
+// countedQuotas returns the quotas whose usage is derived from records.
 func countedQuotas() []quota.Name {
 	return []quota.Name{
 		quota.Bytes, quota.SnapshotBytes, quota.ImageBytes, quota.VolumeBytes, quota.SavedMemoryBytes, quota.Images,
@@ -83,7 +83,7 @@ func (img *Image) uses(use useFunc) {
 	if f := img.FastLaunch; f != nil && f.State != FastFailed {
 		use(img.Account, quota.SavedMemoryBytes, int64(f.MemoryMiB)<<20)
 	}
-	// Also a kernel that another image has brought: this image keeps it when the other is gone.
+	// Count a kernel that came from another image too, because this image keeps it alive after that one is deleted.
 	img.usesObjects(use, &img.Source.Disk, &img.Source.Kernel, &img.Source.Initrd)
 }
 
@@ -142,7 +142,7 @@ type usageKey struct {
 }
 
 // usageChanges returns by how much a batch changes the usage of quotas. It makes the commit depend on the rows that it
-// has compared, and adds the rows with UsePrefix that follow from its volumes.
+// has compared, and adds the UsePrefix index rows for the batch's volumes.
 func usageChanges(v kv.View, b *kv.Batch) (deltas map[usageKey]int64, err error) {
 	var guarded map[string]kv.CondKind // the rows that the batch already requires to be unchanged or absent
 	uses := useSet{}
@@ -188,8 +188,8 @@ func usageChanges(v kv.View, b *kv.Batch) (deltas map[usageKey]int64, err error)
 	return deltas, nil
 }
 
-// charge adds the changes of usage that follow from a batch to that batch, or returns the error of a quota. It returns
-// functions that the caller must call with the outcome of the commit, even after an error.
+// charge adds the quota counter updates for a batch to that batch, or returns an error if a quota would be exceeded.
+// The caller must call the returned functions with the commit's outcome, even after an error.
 func (s *Store) charge(ctx context.Context, v kv.View, b *kv.Batch) (reserved []func(committed bool), err error) {
 	deltas, err := usageChanges(v, b)
 	if err != nil || len(deltas) == 0 {
@@ -215,7 +215,7 @@ func (s *Store) charge(ctx context.Context, v kv.View, b *kv.Batch) (reserved []
 	return reserved, nil
 }
 
-// Recount corrects the counters of quotas by the records; see [quota.Service.Recount].
+// Recount recomputes the quota counters from the records; see [quota.Service.Recount].
 func (s *Store) Recount(ctx context.Context) (done bool, err error) {
 	return s.cfg.Quotas.Recount(ctx, countedQuotas(), func(v kv.View, use useFunc) error {
 		err := Scan(v, InstancePrefix, func(_ []byte, i *Instance) error {

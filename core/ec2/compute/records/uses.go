@@ -27,7 +27,7 @@ func UseRow(thing, account string) []byte { return []byte(UsePrefix + thing + "/
 // useSet holds the referenced resource and the account of each row that is to be written.
 type useSet map[[2]string]bool
 
-// add adds the things that are in now and not in before.
+// add records that account uses the resources that are in now but not in before.
 func (all useSet) add(account string, now, before []string) {
 	for _, thing := range now {
 		if thing != "" && !slices.Contains(before, thing) {
@@ -95,8 +95,8 @@ func ForgetUsers(b *kv.Batch, thing string) {
 	b.DeleteRange(rows.Lower, rows.Upper)
 }
 
-// Find decodes those records with InstancePrefix or VolumePrefix of some accounts that contain the text id, until match
-// returns true. It reports whether match did.
+// Find scans the given accounts' records under prefix (InstancePrefix or VolumePrefix), and reports whether match
+// returns true for one. For speed, it decodes only rows whose raw bytes contain id.
 func Find[T any, P interface {
 	*T
 	msgp.Unmarshaler
@@ -156,9 +156,9 @@ func CountStates(v kv.View) (map[string]int, error) {
 // indexBatch is how many rows one commit of IndexOnce writes.
 const indexBatch = 4096
 
-// IndexOnce makes the rows with UsePrefix and the counters with StatePrefix agree with all instances and volumes,
-// unless that was done before. So it has work in a new store, and after a repair has lost the first of those rows.
-// Other nodes may commit meanwhile, because the corrections commute with their commits.
+// IndexOnce builds the UsePrefix index and the StatePrefix counters from all instances and volumes, unless indexedRow
+// exists. So it runs in a new metadata store, and after a repair has lost that row. Other nodes may commit meanwhile,
+// because the corrections commute with their commits.
 //
 // It returns kv.ErrOlderVersion if the records have a form that an older release has not finished converting.
 func (s *Store) IndexOnce(ctx context.Context) error {

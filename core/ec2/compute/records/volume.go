@@ -22,7 +22,7 @@ func GetVolume(r Reader, account, id string) (*Volume, kv.Index, error) {
 	return d, v.Revision, Schema.Decode(v.Data, d)
 }
 
-// FindVolume is like GetVolume, with the error for a client.
+// FindVolume is like GetVolume, but returns EC2's not-found error, including for a volume in the Recycle Bin.
 func FindVolume(r Reader, account, id string) (*Volume, kv.Index, error) {
 	d, rev, err := GetVolume(r, account, id)
 	if errors.Is(err, kv.ErrNotFound) || err == nil && d.Recycled {

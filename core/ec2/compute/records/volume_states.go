@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// The states below are derived from the stored fields of a volume's groups. They are not stored themselves.
+// The states below are derived from the stored fields of a volume's Mirror, Fill and Layers. They are not stored
+// themselves.
 
 // MirrorState is the state of a volume's [Mirror].
 type MirrorState string
@@ -61,7 +62,7 @@ func (d *Volume) PromoteMirror(lost bool) {
 	}
 }
 
-// FillState is the state of a volume's [Fill].
+// FillState is the state of a volume's [Fill], its background initialization from a snapshot.
 type FillState string
 
 // The states of a fill.
@@ -92,13 +93,13 @@ func (f *Fill) AdvanceFill(percent int, problem string) {
 // FinishFill records that the volume has all of its blocks.
 func (f *Fill) FinishFill() { f.Filling, f.FillError = false, "" }
 
-// LayerState is the state of a volume's [Layers]: the work that comes next for its host.
+// LayerState is the state of a volume's copy-on-write [Layers]. It says what the host must do next.
 type LayerState string
 
 // The states of the layers. A snapshot leads through them in this order, and back to LayersIdle.
 const (
 	LayersIdle      LayerState = "idle"
-	LayersFreezing  LayerState = "freezing"  // the newest snapshot waits for its instant
+	LayersFreezing  LayerState = "freezing"  // the top layer must be frozen for the newest snapshot
 	LayersUploading LayerState = "uploading" // frozen layers are to be written to the chunk store
 	LayersMerging   LayerState = "merging"   // layers that no snapshot needs are to be merged
 )
@@ -116,7 +117,7 @@ func (l *Layers) LayerState() LayerState {
 	return LayersIdle
 }
 
-// Unfrozen returns the snapshot whose instant is yet to come, or nil.
+// Unfrozen returns the pending snapshot for which the host has not yet frozen the volume, or nil.
 func (l *Layers) Unfrozen() *Freeze {
 	if n := len(l.PendingSnapshots); n > 0 && len(l.PendingSnapshots[n-1].Group) > 0 {
 		return &l.PendingSnapshots[n-1]
@@ -124,14 +125,14 @@ func (l *Layers) Unfrozen() *Freeze {
 	return nil
 }
 
-// BeginSnapshot numbers the layer that the volume is written in after a new snapshot, and asks for the freeze.
+// BeginSnapshot queues a snapshot, and allocates the number of the layer that will receive writes after the freeze.
 func (l *Layers) BeginSnapshot(id string, f Freeze) {
 	l.Layer++
 	f.Snapshot, f.Layer = id, l.Layer
 	l.PendingSnapshots = append(l.PendingSnapshots, f)
 }
 
-// MarkFrozen records that the volume is written in a layer from now on. It reports false, and changes nothing, if no
+// MarkFrozen records that the volume's writes now go to the given layer. It reports false, and changes nothing, if no
 // snapshot waits for that layer.
 func (l *Layers) MarkFrozen(layer uint32) bool {
 	f := l.Unfrozen()

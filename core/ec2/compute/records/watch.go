@@ -11,10 +11,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// WatchRows returns a source for a controller with one key for each row with ImportPrefix, ExportPrefix or CopyPrefix:
-// the rest of the row's key. The source adds the keys of the active tasks at first, and then the key of each row that
-// is written or deleted. A write does not end the backoff of its key, because a task that records its progress before
-// it fails would then never back off.
+// WatchRows returns a controller source for the task rows under prefix: ImportPrefix, ExportPrefix or CopyPrefix. The
+// controller key is the row key without the prefix. The source adds the keys of the active tasks at first, and then the
+// key of each row that is written or deleted. A write does not end the backoff of its key, because a task that records
+// its progress before it fails would then never back off.
 func (s *Store) WatchRows(prefix string) controller.Source[string] {
 	list := func(ctx context.Context, add func(string)) error {
 		return s.View(ctx, func(v kv.View) error {

@@ -10,13 +10,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// On a storage node, the index also has these terms, so that controllers read only the rows that have work.
+// The index maps terms to IDs. A storage node also indexes the terms below, so that controllers read only the rows that
+// need work. Each comment gives the term's suffix, and then the IDs listed under it.
 const (
 	dueRows     = "d/" // <prefix>; an id is a time followed by the rest of the key
 	activeTasks = "t/" // <prefix>; an id is the rest of the key, or <account>.<image> for UnusedImagePrefix
 	copiesOf    = "c/" // <snapshot or image>: the snapshots that get their content from there
 	lineages    = "l/" // <account><lineage>: the copies from the paired region
-	slotsOn     = "r/" // <host>: <account><reservation> with free slots there; without a host: these hosts
+	slotsOn     = "r/" // <host>: <account><reservation> with free slots there; the bare term lists those hosts
 	imagesWith  = "f/" // <one of Image.traits>; an id is the key of a registered or a deregistered image
 )
 
@@ -92,7 +93,8 @@ func termsOf(kind string, names []string) (terms []string) {
 	return terms
 }
 
-// entry returns the entry that lists an id under the terms of some names, or none if all names are empty.
+// entry returns an index entry that lists id under the term kind+name for each name. It returns nil if all names are
+// empty.
 func entry(id, kind string, names ...string) []controlstore.Entry {
 	if terms := termsOf(kind, names); terms != nil {
 		return []controlstore.Entry{{ID: id, Terms: terms}}
@@ -100,7 +102,7 @@ func entry(id, kind string, names ...string) []controlstore.Entry {
 	return nil
 }
 
-// sortable returns a time as text of a fixed length.
+// sortable formats a time as fixed-width text that sorts chronologically.
 func sortable(t time.Time) string { return fmt.Sprintf("%016x", max(t.UnixMilli(), 0)) }
 
 func dueAt(t time.Time, prefix, rest string) []controlstore.Entry {
@@ -141,7 +143,7 @@ func (s *Store) CopiesOf(v kv.View, source string) ([]*Snapshot, error) {
 	return s.snapshotsUnder(v, copiesOf+source)
 }
 
-// RemoteCopies returns an account's copies from the paired region that have a [Snapshot.Lineage].
+// RemoteCopies returns an account's copies from the paired region with the given [Snapshot.Lineage].
 func (s *Store) RemoteCopies(v kv.View, account, lineage string) ([]*Snapshot, error) {
 	return s.snapshotsUnder(v, lineages+account+lineage)
 }
@@ -171,8 +173,9 @@ func (img *Image) traits() []string {
 }
 
 // ImagesWith returns the images of all accounts, including those in the Recycle Bin, that have one of the given traits.
-// A trait is the SHA-256 of a file, the id of a snapshot, the id of the image that brought the kernel or the initrd, or
-// FastLaunchTrait. A node with a share finds only the images of that share, and needs a view from [Store.ShareView].
+// A trait is the SHA-256 of a file, the id of a snapshot, the id of the image that first stored the kernel or the
+// initrd, or FastLaunchTrait. A compute-only node finds only the images replicated to it, and needs a view from
+// [Store.ShareView].
 //
 // An image that was deregistered after v is still found by its kernel and its initrd. An instance that v lacks may
 // have been launched from it, and need those files.

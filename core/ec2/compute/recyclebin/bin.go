@@ -79,7 +79,8 @@ func (s *Service) leaveBin(
 	return x, err
 }
 
-// Restore restores a resource as it was when it was deleted. An image needs its name and its snapshots.
+// Restore restores a resource as it was when it was deleted. An image can be restored only if its name is still free
+// and its snapshots exist.
 func (s *Service) Restore(ctx context.Context, account, id string) (Item, error) {
 	return s.leaveBin(ctx, account, id, func(tx *records.Tx, x *Item) error {
 		switch {
@@ -113,7 +114,7 @@ func restoreImage(tx *records.Tx, img *records.Image, rev kv.Index) error {
 	return image.ReserveName(tx.View, tx.Batch, img)
 }
 
-// DeleteExpired deletes the resources whose stay in the Recycle Bin has ended by now.
+// DeleteExpired deletes the resources whose retention period has ended by now.
 func (s *Service) DeleteExpired(ctx context.Context, now time.Time) error {
 	var over []*records.Recycled
 	failed := s.store.View(ctx, func(v kv.View) error {

@@ -38,7 +38,7 @@ func checkRule(r *records.Rule, now kv.Time) error {
 	return nil
 }
 
-// Time returns the time by which the locks of rules end.
+// Time returns the clock reading used to decide whether a rule's lock has expired.
 func (s *Service) Time() kv.Time { return s.store.Time() }
 
 // CreateRule stores a rule and sets its ID.

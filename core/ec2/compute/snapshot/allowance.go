@@ -79,7 +79,7 @@ func (d *chargedDisk) ReadAt(p []byte, offset int64) (int, error) {
 // one that was put before. The count is a counter beside the snapshot's row, so that writers seldom conflict.
 func (s *Service) chargeBlock(ctx context.Context, id string, index int64) error {
 	for {
-		var need int64 // if the allowance is too small
+		var need int64 // the allowance required, if the current one is too small
 		err := s.store.Update(ctx, "compute.PutBlock", func(v kv.View, b *kv.Batch) error {
 			need = 0
 			p, rev, err := records.GetSnapshot(v, id)
@@ -103,8 +103,8 @@ func (s *Service) chargeBlock(ctx context.Context, id string, index int64) error
 		if err != nil || need == 0 {
 			return err
 		}
-		// One writer raises the allowance for all. Otherwise each would reserve the step, and they would refuse each
-		// other.
+		// One writer raises the allowance for all. Otherwise each would reserve the step, and together they could
+		// exceed the quota.
 		_, err, _ = s.raising.Do(id, func() (any, error) { return s.Allow(context.WithoutCancel(ctx), id, need) })
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err

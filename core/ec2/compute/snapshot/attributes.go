@@ -59,7 +59,7 @@ func (s *Service) ShareSnapshot(ctx context.Context, account, id string, to Shar
 	if errs.ReasonOf(err) != records.SnapshotInUse {
 		return err
 	}
-	// The snapshot is the account's, and stands for the disk of an imported image. The image keeps its permissions.
+	// This is the synthetic snapshot of an imported image's disk. Its permissions are stored in the image's record.
 	return s.store.Update(ctx, op, func(v kv.View, b *kv.Batch) error {
 		p, _, err := s.store.FindSnapshot(v, account, id)
 		if err != nil {
@@ -90,7 +90,7 @@ func snapshotLocked(p *records.Snapshot) error {
 }
 
 // LockSnapshot locks a snapshot or changes its lock. requested has a Mode, either Days or Expires, and perhaps CoolOff.
-// If the caller is guarded, no lock is shortened.
+// If guarded is true, an existing lock cannot be shortened.
 func (s *Service) LockSnapshot(
 	ctx context.Context, account, id string, requested records.Lock, guarded bool,
 ) (*records.Snapshot, error) {

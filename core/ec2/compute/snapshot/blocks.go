@@ -174,7 +174,7 @@ func blockError(id string, err error) error {
 	return controlstore.Failed("compute: blocks of "+id, err)
 }
 
-// writable returns a snapshot that takes blocks from an account.
+// writable returns the snapshot if the account may write blocks to it.
 func (s *Service) writable(ctx context.Context, account, id string) (*records.Snapshot, error) {
 	p, err := s.Snapshot(ctx, account, id)
 	if err == nil && (p.Account != account || p.State != records.SnapshotPending || p.Written == 0) {
@@ -205,7 +205,8 @@ func checkNamed(p *records.Snapshot, account string) error {
 	return errs.New(errs.Conflict, records.WrongState, "Public snapshots are not supported.").On(p.ID)
 }
 
-// blockKey returns the key for a block of a snapshot, if there is such a block and who may use the key.
+// blockKey returns a snapshot's chunk key, after checking that index is in range and that the caller may decrypt with
+// its KMS key.
 func (s *Service) blockKey(
 	ctx context.Context, who iam.Principal, p *records.Snapshot, index int64,
 ) (chunk.Key, error) {
@@ -223,7 +224,7 @@ func blockSumRow(id string, index int64) []byte {
 	return keys.AppendUint64([]byte(records.BlockSumPrefix+id), uint64(index))
 }
 
-// PutBlock writes a block whose SHA-256 hash is sum to a snapshot of StartSnapshot. progress is in percent.
+// PutBlock writes a block whose SHA-256 hash is sum to a snapshot created by StartSnapshot. progress is in percent.
 func (s *Service) PutBlock(
 	ctx context.Context, who iam.Principal, id string, block chunk.Block, sum []byte, progress int,
 ) error {
@@ -255,7 +256,7 @@ func (s *Service) PutBlock(
 		}
 		b.IfRevision(records.SnapshotRow(id), rev)
 		b.Put(blockSumRow(id, block.Index), sum)
-		// Seldom, so that writers do not conflict.
+		// Rewrite the snapshot's row only occasionally, so that concurrent writers rarely conflict.
 		if progress > p.Progress || time.Since(records.Time(p.Written)).Abs() > time.Minute {
 			p.Progress, p.Written = max(p.Progress, progress), records.Millis(s.store.Time().Latest)
 			b.Put(records.SnapshotRow(id), records.Schema.Encode(p))
@@ -264,8 +265,9 @@ func (s *Service) PutBlock(
 	}))
 }
 
-// CompleteSnapshot completes a snapshot of StartSnapshot if count different blocks were put, and if sum, unless it is
-// nil, is the SHA-256 hash of their hashes in the order of their indexes. It does nothing if the snapshot is completed.
+// CompleteSnapshot completes a snapshot created by StartSnapshot. count must be the number of distinct blocks written.
+// sum, unless nil, must be the SHA-256 of the blocks' hashes in index order. It does nothing if the snapshot is already
+// completed.
 func (s *Service) CompleteSnapshot(ctx context.Context, account, id string, count int, sum []byte) error {
 	if p, err := s.writable(ctx, account, id); err != nil {
 		if p != nil && p.Account == account && p.Timeout > 0 && p.State == records.SnapshotCompleted {
@@ -293,8 +295,8 @@ func (s *Service) CompleteSnapshot(ctx context.Context, account, id string, coun
 	return blockError(id, s.completeSnapshot(ctx, id))
 }
 
-// ListBlocks returns the snapshot second and at most limit of its blocks, from an index on, that differ from those of
-// the snapshot first. An empty first means zeros.
+// ListBlocks returns the record of snapshot second, and up to limit blocks in which it differs from snapshot first,
+// starting at index from. If first is empty, it compares with an all-zero disk.
 func (s *Service) ListBlocks(
 	ctx context.Context, account, first, second string, from int64, limit int,
 ) (*records.Snapshot, []chunk.Change, error) {

@@ -31,7 +31,7 @@ func (s *Service) eachOwned(ctx context.Context, account string, f func(*records
 	})
 }
 
-// bindsOperator reports whether a lock outlasts the deletion of the account.
+// bindsOperator reports whether a lock prevents even the operator from deleting the snapshot along with its account.
 func bindsOperator(l *records.Lock, now kv.Time) bool {
 	return l.Mode == records.ComplianceMode && l.Protects(now)
 }

@@ -18,7 +18,8 @@ import (
 const (
 	// maxPending is how many snapshots of one volume may be pending, as on EC2.
 	maxPending = 5
-	// freezeTimeout is how long a call waits for a host to freeze each volume.
+	// freezeTimeout is how long a call waits for a host to freeze each volume, which fixes the snapshot's point in
+	// time.
 	freezeTimeout = 45 * time.Second
 )
 

@@ -80,7 +80,7 @@ func (s *Service) FinishUpload(ctx context.Context, id string, err error) error 
 		}
 		return s.FailSnapshot(ctx, id, problem)
 	}
-	if errors.Is(err, ErrEnded) { // the upload may have written blocks since the others were freed
+	if errors.Is(err, ErrEnded) { // run garbage collection again, for blocks written after its last pass
 		return s.store.Update(ctx, "compute.FinishUpload", func(_ kv.View, b *kv.Batch) error {
 			b.Put([]byte(records.FreeChunksRow), nil)
 			return nil
@@ -173,7 +173,7 @@ func (s *Service) reconcileCopy(ctx context.Context, id string) (controller.Resu
 		return account != "", err
 	}
 	account, err := s.accountOfCopy(ctx, id)
-	if account == "" { // the row of a copy is deleted with every snapshot that ends
+	if account == "" { // the copy's row is deleted once the snapshot is no longer pending
 		return controller.Result{}, err
 	}
 	if controller.Suspended(ctx, account, records.CopyWork(id)) {
@@ -225,7 +225,7 @@ func (s *Service) copyNow(ctx context.Context, p *records.Snapshot, key chunk.Ke
 	})
 }
 
-// ImportFile creates the map of a snapshot from a local disk image that VMs can run from.
+// ImportFile fills a snapshot's blocks from a local raw or qcow2 disk image.
 func (s *Service) ImportFile(ctx context.Context, id string, key chunk.Key, path string) error {
 	return s.chunks.Upload(ctx, id, "", key, s.UploadProgress(ctx, id), func(bool) (chunk.Source, error) {
 		blocks, err := s.inspector.Open(ctx, path)
@@ -259,13 +259,14 @@ func updateImageState(tx *records.Tx, p *records.Snapshot) error {
 	if p.State == records.SnapshotError {
 		img.State, img.Reason = records.ImageFailed, records.NewReason(records.ReasonInternal, p.Message)
 	}
-	// Written even if it is unchanged: of two snapshots that end at once, one has to see the other.
+	// Write the image even if it is unchanged. If two of its snapshots finish concurrently, one commit then conflicts,
+	// retries, and sees the other.
 	tx.Batch.IfRevision(records.ImageRow(img.ID), rev)
 	tx.Batch.Put(records.ImageRow(img.ID), records.Schema.Encode(img))
 	return nil
 }
 
-// Restore writes the content of a snapshot to a disk of zeros. See [Problem] for its errors.
+// Restore writes the content of a snapshot to a disk of zeros. See [records.Problem] for its errors.
 func (s *Service) Restore(ctx context.Context, c *records.Content, disk io.WriterAt) error {
 	key, err := s.keys.ChunkKey(ctx, c)
 	if err != nil {
@@ -274,7 +275,7 @@ func (s *Service) Restore(ctx context.Context, c *records.Content, disk io.Write
 	return s.chunks.Export(ctx, c.Snapshot, key, disk)
 }
 
-// OpenContent opens the content of a snapshot. See [Problem] for its errors.
+// OpenContent opens the content of a snapshot. See [records.Problem] for its errors.
 func (s *Service) OpenContent(ctx context.Context, c *records.Content) (*chunk.Reader, error) {
 	key, err := s.keys.ChunkKey(ctx, c)
 	return s.chunks.NewReader(c.Snapshot, key, int64(c.SizeGiB)<<30), err

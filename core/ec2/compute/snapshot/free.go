@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// mapsPerPass is how many maps one call of FreeChunks checks round-robin, besides the queued ones.
+	// mapsPerPass is how many maps one call of FreeChunks checks round-robin, besides the queued ones. A map is a
+	// snapshot's block list in the chunk store, and has the snapshot's ID.
 	mapsPerPass = 500
-	// maxQueued limits Service.queued. A map that does not fit waits for its turn.
+	// maxQueued limits Service.queued. A map that does not fit is left to the round-robin scan.
 	maxQueued = 1024
 )
 
@@ -28,8 +29,8 @@ func (s *Service) queue(id string) {
 	}
 }
 
-// watchReleases is the source that runs FreeChunks after each commit that asks for it, and queues the snapshots of
-// that commit.
+// watchReleases is a controller source that runs FreeChunks after each commit that writes records.FreeChunksRow. It
+// queues the snapshots that the commit changed.
 func (s *Service) watchReleases(ctx context.Context, c *controller.Controller[controller.Singleton]) {
 	wake := func(context.Context) error {
 		c.AddNow(controller.Singleton{})
@@ -63,7 +64,7 @@ func (s *Service) nextMaps(ctx context.Context) ([]string, error) {
 	if len(all) > 0 {
 		s.checked.Store(new(all[len(all)-1]))
 	}
-	for n := range all { // a manifest goes with the map of its snapshot
+	for n := range all { // a cross-region copy's manifest is deleted with its snapshot's map
 		all[n] = strings.TrimSuffix(all[n], manifestSuffix)
 	}
 	for range len(s.queued) {
@@ -81,7 +82,7 @@ func (s *Service) nextMaps(ctx context.Context) ([]string, error) {
 // that have lately failed or been deleted, and 500 others round-robin. It also expires StartSnapshot snapshots that
 // have timed out.
 func (s *Service) FreeChunks(ctx context.Context) error {
-	some, err := s.nextMaps(ctx) // first: a map is made after the row of its snapshot
+	some, err := s.nextMaps(ctx) // must precede the view: a snapshot's row is created before its map
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func (s *Service) PeerOf(ctx context.Context, account string) (string, error) {
 	return s.regions.PeerOf(ctx, account)
 }
 
-// MalformedError is the error for a response that no intact region sends.
+// MalformedError returns the error for an invalid response from the source region.
 func MalformedError() error {
 	return records.InvalidValuef("The source region has sent invalid data.")
 }
@@ -55,7 +55,7 @@ func SourceError(err error) error {
 		Err: err}
 }
 
-// Valid reports whether the description has the right form.
+// Valid reports whether f is zero, or has a plausible size and a well-formed SHA-256.
 func (f File) Valid() bool {
 	return f == File{} || f.Size >= 0 && f.Size <= maxFileSize && len(f.SHA256) == 2*sha256.Size &&
 		strings.Trim(f.SHA256, "0123456789abcdef") == ""
@@ -67,7 +67,8 @@ func (o *Offer) valid() bool {
 		(ids.Check(ids.Volume, o.Lineage) == nil || ids.Check(ids.Snapshot, o.Lineage) == nil)
 }
 
-// RequestOffer asks the paired region for a snapshot. image is the image there with which it is copied, if any.
+// RequestOffer asks the paired region to authorize the copy of a snapshot and to describe it. image is the source
+// image's ID if the snapshot is copied as part of an image.
 func (s *Service) RequestOffer(ctx context.Context, from *Remote, id, image string) (*Offered, error) {
 	claim := Claim{Author: from.Author, Snapshot: id, Image: image, First: image == ""}
 	offer, err := offerCall.Call(ctx, s.regions, from.Author.Principal.AccountID, &claim, nil)
@@ -119,7 +120,8 @@ func (s *Service) addRemoteCopy(
 	return p, tx.AddSnapshot(p, ManagedTags(ctx, in.Tags))
 }
 
-// newestRelative returns the newest copy from the paired region that has the lineage of p and fits, or nil.
+// newestRelative returns the newest copy from the paired region that descends from the same volume or snapshot as p and
+// satisfies fits, or nil.
 func (s *Service) newestRelative(
 	v kv.View, account string, p *records.Snapshot, fits func(*records.Snapshot) bool,
 ) (newest *records.Snapshot, _ error) {

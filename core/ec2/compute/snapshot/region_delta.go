@@ -8,9 +8,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
 )
 
-// A database changes a few pages in many blocks. So with its request for a block, the target sends checksums of the
-// pages of the block's older version, and the source omits the pages that match. Each request has a random salt, so
-// that a guest cannot prepare two pages with the same checksum.
+// Delta transfer for cross-region snapshot copies. A guest such as a database changes only a few pages in each of many
+// blocks. So with its request for a block, the target sends checksums of the pages of the block's older version, and
+// the source omits the pages that match. Each request has a random salt, so that a guest cannot prepare two pages with
+// the same checksum.
 
 const (
 	pageSize      = 4 << 10

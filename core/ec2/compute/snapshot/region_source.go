@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/region"
 )
 
-// This file has the calls by which the paired region reads a snapshot in order to copy it. They change nothing, and
-// each is authorized by itself.
+// This file serves the RPCs through which the paired region reads a snapshot in order to copy it. They are read-only,
+// and each is authorized separately.
 
 // Claim identifies the source of a cross-region copy, and the principal who requested it.
 type Claim struct {
@@ -46,7 +46,8 @@ func FileOf(b records.Blob) File { return File{b.Size, b.SHA256} }
 
 const (
 	hashSize = len(chunk.Hash{})
-	// segmentBlocks is how many blocks are listed at a time. Their hashes fill one block.
+	// segmentBlocks is the number of blocks in a segment, the unit in which blocks are listed. A segment's hashes fill
+	// exactly one block.
 	segmentBlocks = int64(chunk.Size / hashSize)
 	// An entry of a listing has the position of a block in its segment, as two bytes, and the block's hash.
 	entrySize = 2 + hashSize
@@ -60,7 +61,7 @@ type listRequest struct {
 	Segment int64
 }
 
-// listing holds the blocks with data of the first segment that has any, from the requested segment on.
+// listing lists the non-zero blocks of the first non-empty segment at or after the requested one.
 type listing struct {
 	Segment int64
 	Entries []byte // none at the end of the snapshot
@@ -87,7 +88,7 @@ var (
 	}
 )
 
-// CopyAuthorizer returns the principal of a claim, if that principal is of the account and may make the copy.
+// CopyAuthorizer returns the principal of a claim, if that principal belongs to the account and may make the copy.
 type CopyAuthorizer func(ctx context.Context, account string, c *Claim) (iam.Principal, error)
 
 // copySource handles the calls of the paired region.
@@ -110,7 +111,7 @@ func NotOwnedError(id string) error {
 	return records.InvalidValuef("'%s' belongs to another account. Copy it within its region first.", id)
 }
 
-// claimed returns the snapshot of a claim, and the image if the claim has one.
+// claimed authorizes a claim and returns its snapshot, and its image if it names one.
 func (s copySource) claimed(
 	ctx context.Context, account string, c *Claim,
 ) (p *records.Snapshot, img *records.Image, _ error) {

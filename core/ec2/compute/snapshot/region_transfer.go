@@ -24,9 +24,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The two regions hash blocks with different keys. So a copy keeps the hashes that its blocks have at the source, in a
-// second map: its manifest. The next copy of the volume inherits each block whose hash at the source is still the same,
-// and fetches the others. The source need not keep the older snapshot for that.
+// Cross-region snapshot copies are incremental. The two regions hash blocks with different keys, so each copy stores
+// the source's block hashes in a second chunk store map, called its manifest. The next copy of the volume inherits each
+// block whose hash at the source is still the same, and fetches the others. The source need not keep the older snapshot
+// for that.
 //
 // The source's hashes never identify a local chunk. Every block that arrives is hashed again, so a hostile source can
 // affect only the content of its own copies.
@@ -55,7 +56,8 @@ type transfer struct {
 
 // fetch downloads a pending copy's content from the paired region.
 func (s *Service) fetch(ctx context.Context, p *records.Snapshot, key chunk.Key) error {
-	if _, err := controller.AcquireSlow(ctx); err != nil { // copies within the region do not wait for the link
+	// Use the slow worker slots, so that local copies do not queue behind cross-region ones.
+	if _, err := controller.AcquireSlow(ctx); err != nil {
 		return err
 	}
 	if peer, err := s.PeerOf(ctx, p.Account); err != nil {
@@ -209,7 +211,8 @@ func (t *transfer) fetchBlocks(ctx context.Context, indexes []int64) error {
 	return nil
 }
 
-// olderBlock returns a block of the base, or nil if it cannot be read. A copy needs no base.
+// olderBlock returns a block of the base, or nil if it cannot be read. The base is only an optimization, so errors are
+// ignored.
 func (t *transfer) olderBlock(ctx context.Context, index int64) []byte {
 	if t.base == nil || ctx.Err() != nil {
 		return nil

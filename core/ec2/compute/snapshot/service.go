@@ -44,7 +44,7 @@ type Service struct {
 	copying *controller.Turns
 
 	queued  chan string            // the maps that the next call of FreeChunks checks with priority
-	checked atomic.Pointer[string] // the last map whose turn it was
+	checked atomic.Pointer[string] // the block map at which FreeChunks's round-robin scan stopped
 }
 
 // New returns a Service.

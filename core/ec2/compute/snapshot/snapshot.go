@@ -23,7 +23,7 @@ func (s *Service) Each(ctx context.Context, sel records.Selection, f func(*recor
 	return s.store.EachSnapshot(ctx, sel, f)
 }
 
-// checkUnused returns an error if an image for which counts is true has the snapshot.
+// checkUnused returns an error if an image uses the snapshot. It ignores images for which counts returns false.
 func checkUnused(tx *records.Tx, id string, counts func(*records.Image) bool) error {
 	return tx.EachImageUsing(id, func(img *records.Image) error {
 		if counts(img) {
@@ -63,7 +63,8 @@ func (s *Service) DeleteSnapshot(ctx context.Context, account, id string) error 
 	})
 }
 
-// Drop removes a snapshot that is not locked and that no image has, except one that the same commit removes.
+// Drop deletes a snapshot, or moves it to the Recycle Bin. It fails if the snapshot is locked or an image uses it.
+// image, if not empty, is exempt from that check because the same commit removes it.
 func Drop(tx *records.Tx, id, image string) error {
 	p, rev, err := tx.OwnSnapshot(id)
 	if err != nil {
@@ -96,7 +97,7 @@ func Remove(tx *records.Tx, p *records.Snapshot, rev kv.Index) error {
 	return leavePending(tx, p)
 }
 
-// leavePending removes the work for a snapshot that has ended or is deleted.
+// leavePending removes the pending-work records of a snapshot that has completed, failed or been deleted.
 func leavePending(tx *records.Tx, p *records.Snapshot) error {
 	tx.Batch.Delete(records.CopyRow(p.ID))
 	if p.Timeout > 0 {

@@ -22,9 +22,10 @@ const deliveryTimeout = time.Minute
 // accessLog holds the state for delivering a load balancer's access log. A file has the same key at each attempt, so no
 // line is stored twice.
 type accessLog struct {
-	logged  [balancer.LogKinds]atomic.Pointer[balancer.Balancer] // the last record that had the log enabled, if any had
-	node    atomic.Pointer[netip.Addr]                           // an address of the load balancer, for the keys
-	rescued sync.Map                                             // holds *proxy.LogFile, from proxies that have ended
+	logged [balancer.LogKinds]atomic.Pointer[balancer.Balancer] // per log kind, the last record with that log enabled
+	node   atomic.Pointer[netip.Addr]                           // an address of the load balancer, for the S3 keys
+	// Set of undelivered *proxy.LogFile from proxies that have exited.
+	rescued sync.Map
 }
 
 // lastCall collects the metrics and the access log of a proxy that is about to exit.
@@ -36,7 +37,7 @@ func (c *Controller) lastCall(ctx context.Context, s *served) {
 	for range s.rescued.Range {
 		space--
 	}
-	_ = s.proxy.TakeLogs(ctx, true, func(f *proxy.LogFile) error { // the proxy may have ended already
+	_ = s.proxy.TakeLogs(ctx, true, func(f *proxy.LogFile) error { // the proxy may have exited already
 		if space--; space >= 0 {
 			s.rescued.Store(f, nil)
 			c.logs.Add(s.id)
@@ -99,7 +100,7 @@ func logFile(region string, b *balancer.Balancer, node netip.Addr, f *proxy.LogF
 		Key: strings.TrimPrefix(to.Prefix+"/"+key, "/")}
 }
 
-// CheckLogBucket returns a function for balancer.Config.
+// CheckLogBucket returns a hook for balancer.Config that checks whether a load balancer may write to its log bucket.
 func CheckLogBucket(logs *flowlog.Service) func(context.Context, *balancer.Balancer, int) error {
 	return func(ctx context.Context, b *balancer.Balancer, kind int) error {
 		f := logFile(logs.Region, b, netip.IPv4Unspecified(), &proxy.LogFile{Kind: kind, End: time.Now()})

@@ -47,8 +47,8 @@ type Config struct {
 	Host, Region string
 	Store        kv.Store
 	Network      *network.Service
-	IAM          *iam.Service // opens private keys
-	Egress       egress.Guard // for identity providers
+	IAM          *iam.Service // decrypts private keys
+	Egress       egress.Guard // restricts connections to identity providers
 	HostNetwork  *hostnet.Network
 	Driver       hostnet.Driver // driver of HostNetwork; nil if the host has no network
 	Deliver      flowlog.Deliver
@@ -75,21 +75,21 @@ type Controller struct {
 type served struct {
 	id, account, vpc string
 	proxy            proxy.Client
-	stale            atomic.Bool // the records are to be read again
-	watched          atomic.Bool // a goroutine waits for the proxy, so the proxy has not ended
+	stale            atomic.Bool // the records must be reloaded
+	watched          atomic.Bool // watchProxy is running, so the proxy has not exited
 	records          atomic.Pointer[records]
 	rows             atomic.Pointer[map[string]bool] // the keys of the records; nil while they are read
 	inForce          atomic.Pointer[state]
-	reports          *rate.Limiter // shared by the load balancers of the account
+	reports          *rate.Limiter // rate limit for health commits, shared per account
 	accessLog
 
 	// Only for reconcile.
 	configured *proxy.Config
 	listeners  []netfw.Listener
-	failures   int  // in a row
-	looksUp    bool // serveLookups runs
+	failures   int  // consecutive failures
+	looksUp    bool // serveLookups is running
 
-	counted *netfw.Balanced // at the last collection; nil if unknown. Only for collect
+	counted *netfw.Balanced // kernel counters at the last collect; nil if unknown
 }
 
 // state is a configuration and the health of its targets, by proxy.Member.Key.
@@ -246,6 +246,8 @@ func (c *Controller) frontend(id string) *network.Frontend {
 	return nil
 }
 
+// reconcile configures a load balancer's proxy and listeners, and reports its state and target health. It releases a
+// load balancer that has left the host.
 func (c *Controller) reconcile(ctx context.Context, id string) (result controller.Result, _ error) {
 	f := c.frontend(id)
 	if f == nil {
@@ -263,7 +265,7 @@ func (c *Controller) reconcile(ctx context.Context, id string) (result controlle
 	}
 	s.node.CompareAndSwap(nil, &want.Nodes[0].Addr)
 	err := errors.Join(c.serve(ctx, s, f, want), r.keyErr)
-	if c.frontend(id) == nil { // gone meanwhile, and so enqueued again
+	if c.frontend(id) == nil { // removed meanwhile, which has enqueued it again
 		return result, nil
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -327,7 +329,7 @@ func (c *Controller) serve(ctx context.Context, s *served, f *network.Frontend, 
 	return errors.Join(err, statusErr)
 }
 
-// setListeners reports whether the listeners in the kernel are to change.
+// setListeners passes the desired kernel listeners to the host network, and reports whether they changed.
 func (c *Controller) setListeners(s *served, want *state) bool {
 	listeners := want.listeners()
 	if reflect.DeepEqual(s.listeners, listeners) {
@@ -338,7 +340,7 @@ func (c *Controller) setListeners(s *served, want *state) bool {
 	return true
 }
 
-// watchProxy enqueues a load balancer whenever the status of its proxy changes, and when the proxy ends.
+// watchProxy enqueues a load balancer whenever the status of its proxy changes, and when the proxy exits.
 func (c *Controller) watchProxy(s *served) {
 	for s.proxy.Await(c.life) == nil {
 		c.balancers.AddNow(s.id)
@@ -360,7 +362,7 @@ func (c *Controller) Leaving(ctx context.Context) {
 	}
 }
 
-// release forgets a load balancer that has been deleted or has moved. The host's network ends its proxy.
+// release forgets a load balancer that has been deleted or has moved. The host's network stops its proxy.
 func (c *Controller) release(ctx context.Context, id string) error {
 	s := c.find(id)
 	if s == nil {
@@ -368,7 +370,7 @@ func (c *Controller) release(ctx context.Context, id string) error {
 	}
 	s.listeners, s.configured = nil, nil
 	c.cfg.HostNetwork.SetListeners(s.vpc, id, nil)
-	_ = c.cfg.HostNetwork.Join(ctx) // for Leaving; the network retries and logs by itself
+	_ = c.cfg.HostNetwork.Join(ctx) // triggers Leaving; the network retries and logs errors itself
 	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)
 	defer cancel()
 	err := controller.Idle(ctx, func() error { return c.deliverRescued(ctx, s) })

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// collect records the metrics of all load balancers for a minute. Driver.Balanced also ends idle connections.
+// collect records the metrics of all load balancers for a minute. Driver.Balanced also expires idle connections.
 func (c *Controller) collect(ctx context.Context, minute time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -36,7 +36,7 @@ func (c *Controller) collect(ctx context.Context, minute time.Time) {
 			continue
 		}
 		if now.Balancer.Type == balancer.Network && byVPC[s.vpc] == nil {
-			byVPC[s.vpc], _ = c.cfg.Driver.Balanced(s.vpc) // the counters continue until the next minute
+			byVPC[s.vpc], _ = c.cfg.Driver.Balanced(s.vpc) // on error, the counts carry over to the next minute
 		}
 		var kernel netfw.Balanced
 		if total, ok := byVPC[s.vpc][s.id]; ok {
@@ -63,7 +63,7 @@ func (s *state) count(g *proxy.Group) (healthy, unhealthy float64) {
 	return healthy, unhealthy
 }
 
-// source returns the source of the metrics of a group, or of the whole load balancer if group is empty.
+// source returns the source of the metrics of a target group, or of the whole load balancer if group is empty.
 func source(b *balancer.Balancer, group string) metric.Source {
 	s := metric.Source{Account: b.Account, Namespace: "AWS/ApplicationELB",
 		Dimensions: []metric.Dimension{{Name: "LoadBalancer", Value: b.Dimension()}}}
@@ -78,8 +78,8 @@ func source(b *balancer.Balancer, group string) metric.Source {
 	return s
 }
 
-// counterNames holds the names of counters for the application type and the classic type. As in AWS, they are recorded
-// unless they are zero.
+// counterNames holds each counter's metric name for Application and for Classic Load Balancers. As in AWS, they are
+// recorded unless they are zero.
 var counterNames = [...][2]string{
 	proxy.Requests:            {"", "RequestCount"},
 	proxy.Target2XX:           {"HTTPCode_Target_2XX_Count", "HTTPCode_Backend_2XX"},

@@ -17,7 +17,7 @@ import (
 // Any client of a load balancer can make its proxy call an identity provider, so those calls are limited.
 const lookupsAtOnce, lookupsPerSecond = 8, 50
 
-// loadSecrets opens the seed and the client secrets of a load balancer, unless the previous records have them.
+// loadSecrets decrypts the seed and the client secrets of a load balancer, unless the previous records have them.
 func (c *Controller) loadSecrets(r, old *records) {
 	r.authenticating, r.secrets = r.balancer.AuthenticatingRules(), map[string]iam.Secret{}
 	all := [][]byte{r.balancer.SealedSeed}

@@ -33,7 +33,7 @@ type records struct {
 
 	trustStores    map[string]*balancer.TrustStore // keyed by ID
 	authenticating map[string]*balancer.Rule       // keyed by ID
-	secrets        map[string]iam.Secret           // keyed by their sealed form
+	secrets        map[string]iam.Secret           // keyed by ciphertext
 }
 
 // mayUse reports whether a row of the load balancer's account may be among its records.
@@ -92,6 +92,8 @@ func (c *Controller) load(ctx context.Context, s *served) error {
 	return err
 }
 
+// loadKeys loads the certificates and private keys of the secure listeners. It reuses those in old, unless a
+// certificate was reimported or the last load failed.
 func (c *Controller) loadKeys(v kv.View, r, old *records) {
 	current := old.keyErr == nil && old.balancer.Reimports == r.balancer.Reimports
 	for _, l := range r.balancer.Listeners {
@@ -216,7 +218,7 @@ func (c *Controller) simulate(s *state) {
 	}
 }
 
-// nextDrain returns the time until the draining of a target ends, or 0 if none drains.
+// nextDrain returns the time until the next target finishes draining, or 0 if none is draining.
 func (s *state) nextDrain() (wait time.Duration) {
 	for _, g := range s.Groups {
 		for _, m := range g.Members {
@@ -237,8 +239,8 @@ func (s *state) listeners() (all []netfw.Listener) {
 		}
 		for _, n := range s.Nodes {
 			out, closes := s.listenerAt(l, n)
-			// A flow of UDP has no end of its own, and would stay with a previous target for as long as the client
-			// sends.
+			// UDP flows never set KeepOthers: they do not close, so they would stay with a removed target for as long
+			// as the client sends.
 			out.Protocol = netfw.UDP
 			if l.Protocol != balancer.TCP {
 				all = append(all, out)
@@ -281,7 +283,7 @@ func (s *state) listenerAt(l *balancer.Listener, n proxy.Node) (out netfw.Listen
 
 const mismatch = "Health checks failed with these codes: [%d]"
 
-// healthOf describes a result. It copies no text from the proxy.
+// healthOf converts a health check result to a target's health. It copies no text from the proxy.
 func healthOf(t balancer.TargetID, r proxy.Result) balancer.Health {
 	failure, description := proxy.Failed, "Health checks failed"
 	switch {
@@ -308,8 +310,9 @@ func resultOf(h balancer.Health) proxy.Result {
 	return r
 }
 
-// Each change of a target's health rewrites the results of its whole group, and a tenant decides how often that
-// happens. So an account may commit resultsPerSecond on a host, and a commit counts as resultsPerCommit further ones.
+// Each change in a target's health rewrites the results of its whole target group, and tenants control how often that
+// happens. So each account may commit resultsPerSecond results per host, in bursts of resultsAtOnce. Each commit costs
+// an extra resultsPerCommit.
 const resultsPerSecond, resultsAtOnce, resultsPerCommit = 500, 25_000, 25
 
 // reportsOf returns the limiter for the results of an account. The caller holds c.mu.
@@ -322,8 +325,8 @@ func (c *Controller) reportsOf(account string) *rate.Limiter {
 	return rate.NewLimiter(resultsPerSecond, resultsAtOnce)
 }
 
-// withdrawals returns the changes of FrontendNode.Withdrawn by interface, if the account's share allows a commit. Such
-// a commit reaches many hosts, and so takes the share of a whole second.
+// withdrawals returns the nodes to remove from or restore to DNS, as new FrontendNode.Withdrawn values by interface, if
+// the account's rate limit allows a commit. Such a commit reaches many hosts, so it costs a full second of that limit.
 func (s *served) withdrawals(f *network.Frontend, now *state) (changes map[string]bool, postponed bool) {
 	changes, stored := map[string]bool{}, f.Nodes()
 	for _, n := range now.Nodes {

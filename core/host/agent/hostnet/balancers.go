@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// SetListeners replaces the listeners of a load balancer, from the next application of the network on.
+// SetListeners replaces a load balancer's listeners. The change takes effect the next time the network is applied.
 func (h *Network) SetListeners(vpc, balancer string, listeners []netfw.Listener) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 )
 
-// claimTimeout bounds a commit of claims, so that a store without a quorum does not hold up other changes for long.
+// claimTimeout bounds a commit of public address claims, so that a lost quorum does not delay other changes for long. A
+// claim records that this host may have the address configured.
 const claimTimeout = 5 * time.Second
 
 // publicAddresses returns the public addresses of a VPC's interfaces on this host.

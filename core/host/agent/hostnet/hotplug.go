@@ -59,8 +59,7 @@ func (h *Network) ChangeInterface(
 	if e == nil || e.Attachment == nil || e.Attachment.ID != change.Attachment {
 		return fmt.Errorf("%w: the attachment %s has ended", ErrFailed, change.Attachment)
 	}
-	// Only an earlier call for this attachment can have left an interface. Whether that interface has a tap is not
-	// known.
+	// An interrupted call for this attachment may have left a device, with or without a tap, so replace it.
 	if err := h.replaceInterface(ctx, id, e, vms); err != nil {
 		return fmt.Errorf("%w: add the interface of %s: %w", ErrFailed, e.ID, errors.Join(err, applied))
 	}

@@ -70,9 +70,9 @@ type Network struct {
 	log       *slog.Logger
 	driver    Driver                    // nil if VMs have no network
 	locations *hosting.Locations        // nil until FollowLocations, and if VMs have no network
-	hasShare  bool                      // the host follows only its share of the records
+	hasShare  bool                      // the host has only a partial metadata replica
 	reached   atomic.Pointer[time.Time] // when the host lease was last renewed
-	life      context.Context           // for batches, which several callers wait for
+	life      context.Context           // context for batches, which are shared by several callers
 	flowLogs  *flowlog.Collector
 	batches   sync.WaitGroup
 	unplugged atomic.Pointer[map[string]bool] // the instances that lacked a tap at the last check
@@ -83,7 +83,7 @@ type Network struct {
 	applied  map[string]*appliedVPC
 	version  uint64    // version of the cloud's network that was last applied; 0 after a failure
 	located  uint64    // version of the locations that was last applied
-	compared time.Time // when the whole network was last compared
+	compared time.Time // when the last full reconciliation ran
 	swept    bool      // the networks that an earlier process left have been removed
 
 	listeners map[string]map[string][]netfw.Listener // keyed by VPC and load balancer; guarded by mu
@@ -137,7 +137,7 @@ func (h *Network) Close() error {
 // ErrFailed is wrapped by errors that keep an instance from being connected to its network.
 var ErrFailed = errors.New("agent: network")
 
-// applyError holds the errors of an application of the network, by VPC.
+// applyError holds the errors from applying the network configuration, by VPC.
 type applyError map[string]error
 
 func (e applyError) Error() string { return errors.Join(e.Unwrap()...).Error() }
@@ -145,8 +145,8 @@ func (e applyError) Error() string { return errors.Join(e.Unwrap()...).Error() }
 // Unwrap returns the errors, for errors.Is and errors.As.
 func (e applyError) Unwrap() []error { return slices.Collect(maps.Values(e)) }
 
-// applyBatch is one application of the network, for all callers that came while the previous one ran. It runs in the
-// context of the agent, so that a caller that stops waiting does not cancel it for the others.
+// applyBatch is one pass that applies the network configuration, shared by all callers that arrived while the previous
+// one ran. It runs in the context of the agent, so that a caller that stops waiting does not cancel it for the others.
 type applyBatch struct {
 	membershipChanges []map[string]bool // instance -> whether it is to be on the network
 	done              chan struct{}     // closed when the batch has been applied
@@ -162,8 +162,8 @@ type appliedVPC struct {
 	holders map[netip.Addr]string // see addressHolders; nil without a plan
 }
 
-// gather is the minimum time between two comparisons of the whole network, so that changes in quick succession are
-// applied together.
+// gather is the minimum time between two full reconciliations, so that changes in quick succession are applied
+// together.
 const gather = 10 * time.Millisecond
 
 // Run applies changes of the cloud's network, such as those of security group rules, and repairs the host's network,
@@ -218,7 +218,7 @@ func (h *Network) applyDeltas(ctx context.Context) bool {
 		if v == nil {
 			continue
 		}
-		// The error is dropped, because the batch that follows meets it again if it lasts.
+		// On error, fall back to a full batch, which reports the error if it persists.
 		if d := v.plan.Update(delta); h.driver.Update(ctx, id, d) != nil {
 			v.plan, version = nil, 0
 		} else if len(d.Routes) > 0 {
@@ -334,7 +334,7 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 	}
 	vpcs, changed := h.changedFirst(desired.VPCs)
 	for k, d := range vpcs {
-		if k == changed && k > 0 && len(failed) == 0 { // a new gateway does not wait for the peers of its VPC
+		if k == changed && k > 0 && len(failed) == 0 { // report new NAT gateways without waiting for the remaining VPCs
 			_ = h.reportGateways(ctx) // repeated below
 		}
 		id := d.VPC.ID
@@ -365,7 +365,7 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 			continue
 		}
 		delete(h.applied, id)
-		if len(h.applied) == 0 { // remove the shared setup along with the last one
+		if len(h.applied) == 0 { // remove the shared setup along with the last VPC
 			if _, err := h.sweep(ctx); err != nil {
 				failed[""] = err
 			}
@@ -411,7 +411,7 @@ func (h *Network) Sweep(ctx context.Context) error {
 	defer h.mu.Unlock()
 	removed, err := h.sweep(ctx)
 	if err == nil && !h.swept {
-		h.swept, h.version = true, 0 // the next batch drops the claims of the earlier process
+		h.swept, h.version = true, 0 // the next batch drops the previous process's public address claims
 	}
 	for _, l := range removed {
 		h.log.Info("removed a leftover network resource", "kind", l.Kind, "name", l.Name)

@@ -51,7 +51,8 @@ func (h *Network) takeBaseline(flipped []network.Key, hosts *hosting.HostAddress
 	return b
 }
 
-// addressHolders returns the endpoint of each address that is routed to a VPC's interfaces on this host.
+// addressHolders maps each externally routed address of a VPC's local interfaces to its instance id, or to its
+// interface id if unattached.
 func addressHolders(v *network.DesiredVPC) map[netip.Addr]string {
 	holders := map[netip.Addr]string{}
 	for _, e := range v.Interfaces {
@@ -95,7 +96,7 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *h
 		}
 	}
 	c.Public, c.Relays = d.Public, hosts.Relays
-	if !h.hasShare { // Public is complete
+	if !h.hasShare { // this host knows where all public addresses are, so it uses no other relay
 		c.Relays = maps.Clone(c.Relays)
 		maps.DeleteFunc(c.Relays, func(_ netip.Prefix, relay netip.Addr) bool { return relay != c.Self })
 	}

@@ -92,12 +92,13 @@ func (h *Network) ExportFlows(ctx context.Context, id string) ([]byte, error) {
 		}
 		all = append(all, found...)
 	}
-	// Established connections last longest. Anybody can add others by sending packets to an open port.
+	// Keep established connections first; they have the longest timeouts. Anybody can create the others by sending
+	// packets to an open port.
 	slices.SortFunc(all, func(a, b netfw.Connection) int { return cmp.Compare(b.Timeout, a.Timeout) })
 	return json.Marshal(all[:min(len(all), maxFlows)])
 }
 
-// ImportFlows continues the connections of an instance that is migrating here. Its guest must still be paused.
+// ImportFlows restores the tracked connections of an instance that is migrating here. Its guest must still be paused.
 func (h *Network) ImportFlows(ctx context.Context, id string, data []byte) (err error) {
 	if h.driver == nil {
 		return nil

@@ -16,7 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// ImageID is the key of the controller that warms images.
+// ImageID is the key of the controller that warms images. A warm image is a saved, pre-booted VM from which instances
+// launch quickly.
 type ImageID string
 
 // Files is the part of the cache that the Controller changes. [Store] and [NoFiles] implement it.
@@ -67,18 +68,18 @@ type Controller struct {
 	cfg          Config
 	log          *slog.Logger
 	warmImages   *controller.Controller[ImageID]
-	fastRestores *controller.Controller[controller.Singleton] // finds the accounts for copies
-	copies       *controller.Controller[string]               // by account
+	fastRestores *controller.Controller[controller.Singleton] // enqueues accounts in copies
+	copies       *controller.Controller[string]               // copies fast restore snapshots; keyed by account
 
 	hasCopies atomic.Bool // the last listing had a fast restore on this host
 	warming   sync.Map    // the ImageIDs whose records ask for a warm image
 	failed    sync.Map    // ImageID -> failure
-	deleted   atomic.Bool // kept may be out of date
-	kept      []string    // the cached files that images or fast restores needed at the last look; only for Prune
+	deleted   atomic.Bool // a record was deleted, so kept may be stale
+	kept      []string    // cached files that images or fast restores needed at the last Prune
 }
 
-// failure is why a request for a warm image has failed on this host. The report of a compute-only host counts only
-// while that host serves the image's owner, and the host must not boot the image repeatedly until then.
+// failure remembers why warming an image failed on this host. A compute-only host's report is accepted only while it
+// serves the image's owner, and until then it must not boot the image repeatedly.
 type failure struct {
 	requestedAt int64
 	problem     string
@@ -183,7 +184,7 @@ func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
 			c.log.Warn("cannot prepare an image for fast launch", "image", id, "err", err)
 			f := failure{img.FastLaunch.RequestedAt, c.cfg.UserMessage(err)}
 			c.failed.Store(ImageID(id), f)
-			return c.cfg.Images.ImageWarmed(ctx, img, f.problem) // this causes another call
+			return c.cfg.Images.ImageWarmed(ctx, img, f.problem) // the report triggers another reconcile
 		}
 	}
 	if img.FastLaunch.State == records.FastEnabled {

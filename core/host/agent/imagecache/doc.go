@@ -1,5 +1,5 @@
 // Package imagecache keeps on one host the files that many instances and volumes share: the files of images, copies of
-// snapshots that serve as backing files, and warm images.
+// snapshots that serve as backing files, and warm images (saved, pre-booted VMs for fast launch).
 //
 // It guarantees that a file is fetched once however many callers want it; that a downloaded file has the hash in its
 // record; that a file has its final name only when it is complete; and that a warm image is used only while it matches

@@ -36,7 +36,8 @@ type StoreConfig struct {
 	Hypervisor hypervisor.Driver
 	Creator    *diskfile.Creator
 	CPUOf      vm.CPUOf
-	// ShareWarm lets the instances of all accounts start from a warm image, instead of only those of its owner.
+	// ShareWarm lets the instances of all accounts start from a warm (pre-booted) image, instead of only those of its
+	// owner.
 	ShareWarm bool
 	// Discarded is called when a warm image has turned out to be unusable, and has to be made again.
 	Discarded func(ImageID)
@@ -123,7 +124,7 @@ func (s *Store) SetBoot(ctx context.Context, src *records.Source, spec *hypervis
 	return err
 }
 
-// copyTo copies a blob to a new file. An earlier emulator may have changed the file of that name.
+// copyTo copies a blob to a new file. It replaces an existing file, because an earlier emulator may have modified it.
 func (s *Store) copyTo(ctx context.Context, b records.Blob, path string) error {
 	cached, err := s.cache.file(ctx, b)
 	if err != nil {

@@ -213,7 +213,7 @@ func (s *Store) RestoreWarm(ctx context.Context, spec hypervisor.Spec, dir strin
 	return err
 }
 
-// warmAgain discards a warm image that is damaged, or that a new emulator cannot load.
+// warmAgain discards a warm image that is corrupt or that a newer emulator cannot load, so that it is rebuilt.
 func (s *Store) warmAgain(id, dir string) error {
 	defer s.cfg.Discarded(ImageID(id))
 	return hostfs.Remove(filepath.Join(dir, warmState))

@@ -43,7 +43,7 @@ func (s *Store) sealWarm(ctx context.Context, id, dir string) error {
 // verifyWarm compares a warm image with its checksums, unless the agent has done so and the files have not changed
 // since.
 func (s *Store) verifyWarm(ctx context.Context, id, dir string) error {
-	release, err := s.verifying.Acquire(ctx, nil, id) // many launches wait for one reader
+	release, err := s.verifying.Acquire(ctx, nil, id) // concurrent launches share one verification
 	if err != nil {
 		return err
 	}
@@ -63,9 +63,9 @@ func (s *Store) verifyWarm(ctx context.Context, id, dir string) error {
 	return nil
 }
 
-// warmStamp returns a text that changes when memory or disk are written. Only the owner of a file can set its time
-// back, so warmStamp takes ownership of the files from the emulator that made them. ctime would not work, because each
-// launch changes the access control list of the memory.
+// warmStamp returns the modification times of the memory and disk files, to detect writes. Only the owner of a file can
+// set its time back, so warmStamp takes ownership of the files from the emulator that made them. ctime would not work,
+// because each launch changes the access control list of the memory file.
 func warmStamp(dir string) (stamp string, _ error) {
 	for _, name := range []string{warmMemory, warmDisk} {
 		path := filepath.Join(dir, name)

@@ -68,7 +68,7 @@ func (c *Controller) attach(ctx context.Context, i *records.Instance, d records.
 		return c.cfg.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, true)
 	}
 	err := c.cfg.Files.plugDisk(ctx, i, d)
-	if errors.Is(err, volume.ErrElsewhere) { // its arrival causes another call
+	if errors.Is(err, volume.ErrElsewhere) { // the volume's arrival triggers another reconcile
 		return nil
 	}
 	if records.Problem(err) != "" || errors.Is(err, hypervisor.ErrNoCapacity) {
@@ -105,7 +105,7 @@ func (c *Controller) detach(ctx context.Context, i *records.Instance, d records.
 	return err
 }
 
-// heldByGuest marks the timeout of a removal as no fault of the server.
+// heldByGuest wraps a detach timeout as a conflict, because the guest caused it and not the server.
 func heldByGuest(err error) error {
 	return &errs.E{Kind: errs.Conflict, Msg: "the guest does not release the device", Err: err}
 }

@@ -53,9 +53,9 @@ type Volumes interface {
 	SendFinal(ctx context.Context, volumes []*records.Volume, sent []string) error
 }
 
-// Fence stops the guests that another host may take over when the host lease ends.
+// Fence stops the guests that another host may take over when the host lease expires.
 type Fence interface {
-	// EnsureFenced puts the emulator of an instance behind the fence if the instance needs that, and then records it.
+	// EnsureFenced fences an instance's emulator if the instance needs fencing, and then records that.
 	EnsureFenced(ctx context.Context, i *records.Instance) error
 }
 
@@ -78,8 +78,8 @@ type Config struct {
 	Rebooted bool
 	// GoingDown reports whether the host is shutting down.
 	GoingDown func(context.Context) bool
-	// Workers is how many instances are started at a time, and also how many are processed otherwise at a time.
-	// Accounts are served round-robin.
+	// Workers limits concurrent instance starts, and separately all other concurrent instance work. Accounts are served
+	// round-robin.
 	Workers int
 	// ShutdownTimeout is how long a guest may take to shut down for a stop, a reboot or a termination.
 	ShutdownTimeout time.Duration
@@ -162,8 +162,8 @@ func (c *Controller) list(ctx context.Context) ([]*records.Instance, map[string]
 	return bound, states, nil
 }
 
-// Adopt puts the network in effect for the instances that run or are to run. The VMs themselves are checked later, one
-// by one.
+// Adopt configures the network for the instances that are running or should be. The VMs themselves are checked later,
+// one by one.
 func (c *Controller) Adopt(ctx context.Context) error {
 	bound, states, err := c.list(ctx)
 	if err != nil {
@@ -197,7 +197,7 @@ func (c *Controller) Sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// read after Bound, so that a terminating instance is in one of the two
+	// Read this after bound, so that a terminating instance is in at least one of the two lists.
 	visible, err := c.cfg.Hosting.VisibleTerminated(ctx, c.cfg.Host)
 	if err != nil {
 		return err
@@ -214,7 +214,8 @@ func (c *Controller) Sweep(ctx context.Context) error {
 	for _, id := range directories {
 		if !isBound[id] {
 			c.log.Info("removing an instance directory, unless the instance is migrating to this host", "instance", id)
-			err = errors.Join(err, c.cfg.Directories.keepVolumes(id)) // now, or their backing files would be pruned
+			// Move them now, or their backing files would be pruned.
+			err = errors.Join(err, c.cfg.Directories.keepVolumes(id))
 			c.queue.Add(ID(id))
 		}
 	}
@@ -226,7 +227,8 @@ func (c *Controller) Sweep(ctx context.Context) error {
 	return err
 }
 
-// Console returns the last most bytes of an instance's serial console. It also works for terminated instances.
+// Console returns the tail of an instance's serial console output, limited to most bytes. It also works for terminated
+// instances.
 func (c *Controller) Console(id string, most int) (compute.Console, error) {
 	if err := checkName(id); err != nil {
 		return compute.Console{}, err

@@ -50,14 +50,15 @@ func (c *Controller) shutDown(ctx context.Context, name string) error {
 		return c.cfg.Hypervisor.Destroy(ctx, name)
 	}
 	c.resumeIfHibernating(ctx, name)
-	// On a full disk there is no marker, and the guest shuts down all the same. Its VM stays defined, with its UEFI
+	// The guest is shut down even if a full disk prevents writing the marker. Its VM stays defined, with its UEFI
 	// variables.
 	return errors.Join(c.cfg.Directories.create(name), os.WriteFile(c.shutdownMarker(name), nil, 0o600),
 		c.cfg.Hypervisor.Stop(ctx, name, c.cfg.ShutdownTimeout))
 }
 
-// resumeIfHibernating lets a guest run whose hibernation the shutdown has interrupted, so that the guest can shut down.
-// Any other paused guest is turned off: it has not begun to run, cannot reach its disk, or may run on another host.
+// resumeIfHibernating resumes a guest whose hibernation was interrupted by the host shutdown, so that the guest can
+// shut down. Any other paused guest is turned off: it has not begun to run, cannot reach its disk, or may run on
+// another host.
 func (c *Controller) resumeIfHibernating(ctx context.Context, id string) {
 	if m, _ := c.vmOf(ctx, id); m == nil || m.State != hypervisor.StatePaused || c.cfg.Files.hasMemory(id) {
 		return
@@ -72,7 +73,7 @@ func (c *Controller) resumeIfHibernating(ctx context.Context, id string) {
 }
 
 // shutdownMarker returns the path of a file that exists from when a guest is shut down with its host until it runs
-// again. A new boot ID says the same, but there is none after a soft reboot, or after a shutdown that was called off.
+// again. The boot ID is not enough, because it does not change after a soft reboot or a cancelled shutdown.
 func (c *Controller) shutdownMarker(id string) string {
 	return filepath.Join(c.cfg.Directories.root.Instance(id), "host-shutdown")
 }

@@ -25,9 +25,9 @@ import (
 //  1. The guest may run only on the host that the record names. One commit, compute's FinishMove, changes the host of
 //     the instance and of all its volumes. The transfer ends with both VMs paused, and the target resumes its VM only
 //     when its own reconcile reads that the instance is there.
-//  2. Each attempt has a number. The target accepts only calls with the number in the record, and FinishMove holds only
-//     for that number. The source ends the attempt by a commit before it resumes its guest (takeBack), so a FinishMove
-//     that was still on its way can no longer take effect.
+//  2. Each attempt has a number. The target accepts only calls with the number in the record, and FinishMove succeeds
+//     only for that number. The source ends the attempt by a commit before it resumes its guest (takeBack), so a
+//     FinishMove that was still in flight can no longer take effect.
 //  3. The source holds the locks of all volumes throughout an attempt, and begins none while a snapshot or a
 //     modification is pending. So only the guest and the migration itself change the files.
 //  4. Both ends write a marker file before any memory is transferred. If an instance with that marker is to be
@@ -65,7 +65,7 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 	switch {
 	case on(m) && (!c.cfg.Files.migratesLive() || i.State != records.Running):
 		return c.cfg.Hosting.FailMove(ctx, i, "the hypervisor cannot migrate it")
-	case on(m) && m.State == hypervisor.StatePaused: // perhaps by a migration that was cut off
+	case on(m) && m.State == hypervisor.StatePaused: // possibly paused by an interrupted migration
 		_, err := c.takeBack(ctx, i)
 		return errors.Join(err, pause(ctx, pollEvery))
 	case i.State == records.Running && (!on(m) || m.State != hypervisor.StateRunning):
@@ -77,7 +77,8 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 		seen := i
 		changed := func(now *records.Instance) bool { return !sameMigration(seen, now) }
 		interrupted, failed := c.waitFor(ctx, seen, changed, func(ctx context.Context) error {
-			// A tenant can cause any number of migrations, by starting instances that no longer fit their host.
+			// Limit concurrency, because a tenant can cause any number of migrations by starting instances that no
+			// longer fit their host.
 			return c.migrations.Do(ctx, func() error { return c.tryMigration(ctx, seen) })
 		})
 		if errors.Is(failed, volume.ErrBusy) {
@@ -183,12 +184,12 @@ func (c *Controller) prepareVolume(ctx context.Context, i *records.Instance, id 
 	return v, err
 }
 
-// receive handles an instance that migrates to this host. Its host does the work; a VM from a failed migration is
-// removed.
+// receive handles an instance that migrates to this host. The source host does the work; a VM from a failed migration
+// is removed.
 func (c *Controller) receive(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	if m == nil || i.State == records.Running {
 		return nil
 	}
-	// its directory may have arrived
+	// Keep the instance's directory, which may already have been transferred.
 	return errors.Join(vm.Remove(ctx, c.cfg.Hypervisor, i.ID), c.cfg.Network.Unplug(ctx, i.ID))
 }

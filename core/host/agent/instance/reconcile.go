@@ -21,20 +21,20 @@ import (
 
 // Reconciling an instance
 //
-// Starting or ending an instance changes four things that share no transaction: the metadata store, the hypervisor, the
-// kernel's network, and files. The agent may be killed between any two changes while the guests keep running. Meanwhile
-// the owner may ask for something else, and a guest may shut down or crash by itself.
+// Starting or stopping an instance changes four things that share no transaction: the metadata store, the hypervisor,
+// the kernel's network, and files. The agent may be killed between any two changes while the guests keep running.
+// Meanwhile the owner may ask for something else, and a guest may shut down or crash by itself.
 //
 // Invariants:
 //
 //  1. The record holds the desired state, and the hypervisor reports the actual state. The queue only names instances
 //     to check, so losing the queue loses nothing: an agent that starts enqueues every instance that is not as desired.
 //  2. Every step can be repeated. Three facts that neither the record nor the hypervisor can tell are kept as marker
-//     files: that a VM may have only part of its memory (restoringPath), that a VM was an end of a migration
-//     (migratedPath), and that a guest was shut down with its host (shutdownMarker).
+//     files: that a VM may have only part of its memory (restoringPath), that a VM was the source or target of a
+//     migration (migratedPath), and that a guest was shut down with its host (shutdownMarker).
 //  3. One goroutine at a time reconciles an instance. A change during a call causes another call.
 //  4. A VM is created paused. It is resumed only after its taps are behind the firewall and, if another host could take
-//     the instance over, its emulator is behind the fence.
+//     the instance over, its emulator is fenced, so that it stops if the host lease expires.
 //  5. A state is reported only after it holds. The report that an instance is terminated releases its addresses and its
 //     capacity, so that report comes after the VM, the taps and the files are gone.
 //  6. A report names the boot that was observed, so a late report cannot be mistaken for one about a later start.
@@ -75,7 +75,7 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 	}
 	if i != nil && i.Host == c.cfg.Host && i.Fenced && !i.Force && i.State != records.Stopped && on(m) &&
 		m.State == hypervisor.StatePaused {
-		// it may have just arrived, and the driver resumes a guest to shut it down
+		// Fence it now: it may have just migrated here, and the driver resumes a guest to shut it down.
 		if err := c.cfg.Fence.EnsureFenced(ctx, i); err != nil {
 			return err
 		}
@@ -112,9 +112,9 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 	}
 }
 
-// read returns an instance, its VM, and the context for the work on them. The two most frequent cases, the first start
-// and a guest that runs as desired, remove nothing, and may do with stale records. The fence always asks the metadata
-// store.
+// read returns an instance, its VM, and the context to use for them. It accepts a stale record in the two most frequent
+// cases, the first start and a guest that runs as desired, because neither removes anything. Fencing always uses a
+// consistent read.
 func (c *Controller) read(ctx context.Context, id string) (context.Context, *records.Instance, *hypervisor.VM, error) {
 	for stale := true; ; stale = false {
 		ctx := kv.AllowStale(ctx, stale)
@@ -160,7 +160,7 @@ func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *h
 			return c.resume(ctx, i)
 		case hypervisor.ReasonIOError:
 			err := controller.Idle(ctx, func() error {
-				controller.Sleep(ctx, pollEvery) // the error may stay
+				controller.Sleep(ctx, pollEvery) // avoid a busy loop if the error persists
 				return c.resume(ctx, i)
 			})
 			return errors.Join(err, c.changeDevices(ctx, i, true))
@@ -182,11 +182,11 @@ func (c *Controller) replug(ctx context.Context, i *records.Instance) error {
 	return err
 }
 
-// reportStopped reports that a VM that should run does not, or starts it again after a reboot of the host. What is left
-// of the VM is removed by a later call of reconcile, once the metadata store indicates that the instance is to be
-// stopped or terminated.
+// reportStopped reports that a VM has stopped unexpectedly, or restarts it after a host reboot. What is left of the VM
+// is removed by a later call of reconcile, once the metadata store indicates that the instance is to be stopped or
+// terminated.
 func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
-	if c.cfg.GoingDown(ctx) { // the host's shutdown may have ended the VM, so the instance is to run after the boot
+	if c.cfg.GoingDown(ctx) { // the host shutdown may have killed the VM; it restarts after the boot
 		return nil
 	}
 	s := records.Observation{Kind: records.ObservedDestroyed}
@@ -248,14 +248,15 @@ func (c *Controller) resume(ctx context.Context, i *records.Instance) error {
 	if err := c.cfg.Fence.EnsureFenced(ctx, i); err != nil {
 		return err
 	}
-	if i.GuestAgent && (i.State == records.Running || i.Hibernated) { // its memory is from a move or a file
+	// Migrated or restored memory may have frozen file systems.
+	if i.GuestAgent && (i.State == records.Running || i.Hibernated) {
 		c.cfg.Volumes.EnsureThawed(i.Account, i.ID)
 	}
 	return c.cfg.Hypervisor.Resume(ctx, i.ID)
 }
 
-// restartForImage shuts a guest down, freezes its volumes and starts it again. The instance stays running all the
-// while.
+// restartForImage shuts a guest down, freezes its volumes and starts it again. The instance's state stays "running"
+// throughout.
 func (c *Controller) restartForImage(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	waits, err := c.cfg.Volumes.AwaitsShutdown(ctx, i)
 	if err != nil {

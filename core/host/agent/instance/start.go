@@ -49,7 +49,7 @@ func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervis
 		i = now
 	}
 	began := time.Now()
-	// from wall clocks, so wrong if the clock was set; other durations are monotonic
+	// waited uses wall clocks, so it is wrong after a clock change. The other durations are monotonic.
 	waited := began.Sub(records.Time(i.Launched))
 	took := steps{last: began, list: []slog.Attr{slog.Duration("waited", waited)}}
 	if off {
@@ -89,9 +89,9 @@ func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervis
 	return nil
 }
 
-// acquireStartSlot downloads the files that an instance boots from and waits for a slow slot of the queue. So neither
-// large images nor slow VMs delay the work on other instances. It returns the instance as it is afterwards, or nil if
-// it is no longer to be started; the change of its row then causes another call of reconcile.
+// acquireStartSlot downloads the files that an instance boots from and waits for one of the queue's slots for slow
+// work. So neither large images nor slow VMs delay the work on other instances. It returns the instance as it is
+// afterwards, or nil if it is no longer to be started; the change of its row then causes another call of reconcile.
 func (c *Controller) acquireStartSlot(ctx context.Context, i *records.Instance) (*records.Instance, error) {
 	fetch := !c.cfg.Files.hasImage(&i.Source)
 	if fetch {

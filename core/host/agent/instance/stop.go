@@ -15,7 +15,7 @@ import (
 func (c *Controller) stop(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	if on(m) {
 		var err error
-		// stopped while this host was lost
+		// A fenced instance that is already Stopped was stopped while this host was unreachable.
 		if i.Force || m.State == hypervisor.StateCrashed || i.Fenced && i.State == records.Stopped {
 			err = c.cfg.Hypervisor.Destroy(ctx, i.ID)
 		} else if i.Hibernated {
@@ -95,13 +95,14 @@ func (c *Controller) hibernate(ctx context.Context, i *records.Instance) error {
 	if err := c.cfg.Files.dropMemory(i.ID); err != nil {
 		return err
 	}
-	if err := c.resume(ctx, i); err != nil && !errors.Is(err, diskspace.ErrFull) { // a guest may run to shut down
+	// A guest may run to shut down even on a full disk.
+	if err := c.resume(ctx, i); err != nil && !errors.Is(err, diskspace.ErrFull) {
 		return err
 	}
 	return c.stopGently(ctx, i)
 }
 
-// terminate removes everything of an instance from the host and then reports it as terminated.
+// terminate removes all of an instance's resources from the host and then reports it as terminated.
 func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	if on(m) {
 		var err error
@@ -121,14 +122,14 @@ func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hype
 	if err := c.cfg.Directories.saveConsole(i.ID); err != nil {
 		c.log.Warn("cannot save the console output of a terminating instance", "instance", i.ID, "err", err)
 	}
-	stale := kv.AllowStale(ctx, true) // a termination is never taken back, and the report has conditions
+	stale := kv.AllowStale(ctx, true) // safe: a termination is irreversible, and the report is conditional
 	if err := c.clear(stale, i.ID, m); err != nil {
 		return err
 	}
 	if err := c.report(stale, i, records.Observation{Kind: records.ObservedGone}); err != nil {
 		return err
 	}
-	for _, d := range i.Disks { // a snapshot for which a volume was kept may have ended before the report
+	for _, d := range i.Disks { // a volume kept for a pending snapshot may have lost its record meanwhile
 		if _, err := c.cfg.Hosting.Volume(ctx, i.Account, d.Volume); errs.ReasonOf(err) == records.VolumeNotFound {
 			if err := c.cfg.Volumes.Remove(ctx, d.Volume); err != nil {
 				return err
@@ -138,7 +139,7 @@ func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hype
 	return nil
 }
 
-// clear removes everything of an instance from the host except its volumes.
+// clear removes an instance's VM, network devices and directory from the host, but not its volumes.
 func (c *Controller) clear(ctx context.Context, id string, m *hypervisor.VM) error {
 	if _, err := c.cfg.Files.dropMigrated(ctx, id); err != nil {
 		return err
@@ -151,7 +152,7 @@ func (c *Controller) clear(ctx context.Context, id string, m *hypervisor.VM) err
 	if err := c.cfg.Network.Unplug(ctx, id); err != nil {
 		return err
 	}
-	// even without a VM: a power failure may have left a partial one
+	// Undefine even if m is nil, because a power failure may have left a partial definition.
 	if err := c.cfg.Hypervisor.Undefine(ctx, id); err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ func (st *Store) prepare(ctx context.Context, i *records.Instance, spec *hypervi
 		return "", err
 	}
 	if !i.HasRun && !hostfs.Exists(spec.ConsoleLog) && len(i.Disks) == 1 && interfaces == 1 &&
-		!i.GuestAgent { // a warm VM has no channel for the agent
+		!i.GuestAgent { // a warm VM has no channel for the guest agent
 		if warm, err = st.cfg.Images.CopyWarmDisk(ctx, i, st.cfg.VolumeFiles.BasePath); err != nil {
 			return "", err
 		}

@@ -12,7 +12,7 @@ import (
 // detachTimeout is how long a guest may keep a volume before the attachment is shown as busy.
 const detachTimeout = 20 * time.Second
 
-// forcedDetachTimeout is how long it may keep one whose detachment is forced.
+// forcedDetachTimeout is how long a forced detach waits for the guest before it ejects the volume.
 const forcedDetachTimeout = 5 * time.Second
 
 func (st *Store) plugDisk(ctx context.Context, i *records.Instance, d records.Disk) error {

@@ -57,7 +57,7 @@ func (st *Store) hardwareOf(ctx context.Context, i *records.Instance) (hyperviso
 	return hypervisor.Hardware{}, nil
 }
 
-// checkHardware returns an error if a guest cannot continue here. processor describes the CPU of the source host.
+// checkHardware returns an error if a guest cannot resume on this host. processor describes the CPU of the source host.
 func (st *Store) checkHardware(ctx context.Context, h hypervisor.Hardware, processor string) error {
 	mine, err := st.processor(ctx)
 	if err == nil && h.CPUModel == "" && mine != processor {

@@ -22,8 +22,8 @@ import (
 // Saved memory fits only the disks that it was saved with. So its file is removed, durably, before the guest runs
 // again.
 
-// memoryPath returns the path of the memory of a hibernated instance. It is a qcow2 file with the key of the root
-// volume, which holds the length of the compressed state, and the state from memoryStart on.
+// memoryPath returns the path of the memory of a hibernated instance. It is a qcow2 file encrypted with the root
+// volume's key. It holds the length of the compressed VM state at offset 0, and the state at memoryStart.
 func (st *Store) memoryPath(id string) string {
 	return filepath.Join(st.cfg.Dir.Instance(id), "memory")
 }
@@ -103,7 +103,7 @@ func (st *Store) writeMemory(ctx context.Context, i *records.Instance, file *hyp
 func (st *Store) readMemory(ctx context.Context, spec *hypervisor.Spec) (err error) {
 	file := &hypervisor.Disk{Path: st.memoryPath(spec.Name), Format: hypervisor.QCOW2, Key: spec.Disks[0].Key}
 	dev, err := image.Open(ctx, file)
-	// a tool that a killed agent started may still have it open
+	// Retry, because a qemu tool started by a killed agent may still have the file open.
 	for try := 0; err != nil && try < 20 && controller.Sleep(ctx, time.Second); try++ {
 		dev, err = image.Open(ctx, file)
 	}

@@ -135,7 +135,8 @@ func (st *Store) ServeDirectory(ctx context.Context, cancel func(), c *peer.Conn
 // receiver handles a call from the source of a migration.
 type receiver func(context.Context, *peer.Conn, *records.Instance, hypervisor.Hardware) error
 
-// serveSource responds to callTarget with f, if the metadata store indicates that the instance migrates here.
+// serveSource is the server side of callTarget. It runs f if the metadata store confirms that the instance is migrating
+// here from the calling host.
 func (st *Store) serveSource(ctx context.Context, cancel func(), c *peer.Conn, request []byte, f receiver) error {
 	d := peer.Decoder{Rest: request}
 	id, number, theirs := string(d.Bytes()), d.Uint(), string(d.Bytes())
@@ -240,7 +241,7 @@ func (st *Store) sendDirectory(ctx context.Context, i *records.Instance) error {
 		_, err := c.Receive(nil)
 		return err
 	}
-	noRecord := func(context.Context) error { return nil } // the copy counts from the commit of the migration
+	noRecord := func(context.Context) error { return nil } // nothing to record until the migration commits
 	set := volumemirror.NewSet(st.memoryFiles(i.ID), noRecord)
 	defer set.Close()
 	return set.Sync(ctx, c, nil, func(context.Context, bool) error { return nil })

@@ -35,7 +35,7 @@ type Instance struct {
 	Account, Fleet string
 	Volumes        []string // ids
 	Launched       int64
-	VCPUs          int // vCPUs that the guest has
+	VCPUs          int // the guest's vCPU count
 }
 
 // IsSettled reports whether an instance runs, and nothing is to be done for it while its VM runs.
@@ -64,16 +64,16 @@ func summarize(i *records.Instance) *Instance {
 // volume is a summary of a volume that has work or has failed.
 type volume struct {
 	failed, mirrored, work bool
-	inSyncOn               string // the mirror host, if a mirror that is in sync is all of the work
+	inSyncOn               string // the mirror host, if the only work is maintaining an in-sync mirror
 }
 
 // Snapshot is the state of a host's records. It is shared and must not be changed.
 type Snapshot struct {
 	Instances []*Instance // instances that are assigned to the host, sorted by id
 
-	// The following are ids.
+	// The following fields hold ids.
 	FailedVolumes []string
-	// BusyVolumes have work on this host, other than keeping up a mirror that is in sync and in its place.
+	// BusyVolumes have work on this host, other than maintaining an in-sync mirror on the right host.
 	BusyVolumes []string
 	// Unfenced are the instances that are Fenceable and have a mirrored volume.
 	Unfenced []string
@@ -125,6 +125,8 @@ func (v *Inventory) Apply(ev kv.Event) (changed bool) {
 // idAt is where the id begins in the key of an instance or a volume.
 const idAt = len(records.InstancePrefix) + records.AccountIDLength
 
+// note queues a changed row for decoding if it may concern this host, and reports whether it did. value is nil for a
+// deleted row.
 func (v *Inventory) note(key, value []byte) bool {
 	if len(key) < idAt || !records.IsInstanceOrVolume(key) {
 		return false
@@ -212,7 +214,7 @@ func (v *Inventory) Snapshot() (*Snapshot, error) {
 	return s, nil
 }
 
-// decode applies a row. A row that has gone counts as a record without a host.
+// decode applies a row. A deleted row counts as a record without a host.
 func (v *Inventory) decode(key string, value []byte) (err error) {
 	if strings.HasPrefix(key, records.InstancePrefix) {
 		var i records.Instance

@@ -35,7 +35,7 @@ type Config struct {
 	Network      *network.Service
 	IAM          *iam.Service  // for roles and user data
 	RoleRotation time.Duration // interval after which an instance gets new credentials
-	Delegate     Delegate      // needed and used only if the sealer of IAM is keyless
+	Delegate     Delegate      // used only if this host has no master key
 
 	Keys *TemporaryKeys // may be nil
 }
@@ -112,7 +112,7 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 	return m, nil
 }
 
-// Identified returns the metadata that the identity document of an instance has.
+// Identified returns the subset of an instance's metadata that appears in its identity document.
 func Identified(i *records.Instance, region string) *imds.Instance {
 	m := &imds.Instance{
 		ID: i.ID, AccountID: i.Account, ImageID: i.Image, InstanceType: i.Type, Architecture: i.Architecture,

@@ -17,8 +17,8 @@ import (
 // most an hour before expiry.
 const credentialsOverlap = 5 * time.Hour
 
-// roleCredentials holds the credentials that instances were given. Scripts read the key, the secret and the token by
-// three requests, so these must get the same.
+// roleCredentials caches the credentials issued to instances. Scripts fetch the key, the secret and the token in three
+// separate requests, which must all see the same credentials.
 type roleCredentials struct {
 	sync.Mutex
 	byAssociation map[string]imds.Credentials // also keyed by role ID and IMDS version
@@ -68,7 +68,7 @@ type Delegate interface {
 	IssueCredentials(context.Context, RoleRequest) (imds.Credentials, error)
 }
 
-// credentialsOf returns the current credentials of an instance, or new ones if they are due.
+// credentialsOf returns the current credentials of an instance, or new ones if they are due for rotation.
 func (src *Source) credentialsOf(
 	ctx context.Context, i *records.Instance, r *iam.Role, withToken bool,
 ) (c imds.Credentials, err error) {
@@ -105,8 +105,8 @@ func (src *Source) credentialsOf(
 	return c, nil
 }
 
-// IssueCredentials serves the Delegate of Config.Host. The error has the kind errs.Denied unless the instance is on
-// that host and may use its role.
+// IssueCredentials is the server side of [Delegate], for the host Config.Host. The error has the kind errs.Denied
+// unless the instance is on that host and may use its role.
 func (src *Source) IssueCredentials(ctx context.Context, r RoleRequest) (imds.Credentials, error) {
 	i, err := src.cfg.Instances.InstanceOn(ctx, src.cfg.Host, r.Instance)
 	if err != nil {
@@ -121,8 +121,7 @@ func (src *Source) IssueCredentials(ctx context.Context, r RoleRequest) (imds.Cr
 	return imds.Credentials{}, errs.New(errs.Denied, "", "The instance is not on this host, or has no role.")
 }
 
-// issue returns the credentials of the request, or new ones if those are no longer valid, as after a rotation of the
-// master key.
+// issue returns request.Have, or new credentials if those are no longer valid, as after a rotation of the master key.
 func (src *Source) issue(
 	ctx context.Context, i *records.Instance, r *iam.Role, request RoleRequest,
 ) (imds.Credentials, error) {

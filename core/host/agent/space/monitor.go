@@ -47,7 +47,7 @@ type Monitor struct {
 	sizes      map[string]int64           // allocated bytes by volume
 	byAccount  map[string]int64
 	listedAt   time.Time
-	listedFree int64 // the most free bytes since the files were listed
+	listedFree int64 // peak free bytes since the files were listed
 
 	mu   sync.Mutex
 	held map[string]*records.Volume
@@ -79,7 +79,7 @@ func New(cfg Config) *Monitor {
 // Run works until ctx is done.
 func (m *Monitor) Run(ctx context.Context) { controller.RunAll(ctx, m.reports.Run, m.watch) }
 
-// Check returns an error that wraps diskspace.ErrFull if one of the volumes is held.
+// Check returns an error that wraps diskspace.ErrFull if one of the volumes is held, that is, blocked from growing.
 func (m *Monitor) Check(volumes ...string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -198,7 +198,8 @@ func (m *Monitor) list(ctx context.Context) error {
 	return nil
 }
 
-// levelOf returns the level below which the volumes of an account may not grow.
+// levelOf returns the free space threshold below which an account's volumes may not grow. Accounts that use at least
+// the average amount of space are stopped first.
 func (m *Monitor) levelOf(account string) diskspace.Level {
 	var all int64
 	for _, size := range m.byAccount {
@@ -210,8 +211,8 @@ func (m *Monitor) levelOf(account string) diskspace.Level {
 	return diskspace.Floor
 }
 
-// hold stops the writers of a volume. It is called whenever the volume has grown, since a guest is resumed to be shut
-// down.
+// hold blocks a volume from growing, by pausing its guests or disconnecting its mirror. It is called again whenever the
+// volume grows, because a paused guest is resumed to shut it down.
 func (m *Monitor) hold(ctx context.Context, v *records.Volume) (err error) {
 	reading, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -7,8 +7,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/host/agent/inventory"
 )
 
-// confirmAfter is how long observations must agree before a guest that has passed fails, or failed volumes pass. The
-// agent keeps resuming a VM that a disk error has paused, so such a VM runs for a moment occasionally.
+// confirmAfter is how long observations must agree before a guest check goes from passed to failed, or a volume check
+// from failed to passed. The agent keeps resuming a VM that a disk error has paused, so such a VM runs for a moment
+// occasionally.
 const confirmAfter = 15 * time.Second
 
 // check turns a series of observations into the result of one status check.

@@ -1,4 +1,4 @@
-// Package statuscheck makes EC2's status checks for the instances of one host.
+// Package statuscheck runs EC2's status checks for the instances of one host.
 //
 // # Guarantees
 //

@@ -19,7 +19,7 @@ import (
 
 const (
 	basicPeriod = 5 * time.Minute
-	// The hypervisor's calls hang while an emulator is stopped, so some run at a time and each has a timeout.
+	// The hypervisor's calls hang while an emulator is stopped, so several run concurrently and each has a timeout.
 	readers, readTimeout = 4, 3 * time.Second
 )
 
@@ -31,7 +31,7 @@ type instanceState struct {
 	at      time.Time // read time of stats.CPUTime; zero if that was never read
 	stats   hypervisor.Stats
 	traffic map[string]netfw.Traffic // keyed by interface
-	sent    map[string]uint64        // the bytes that the bill has, by interface
+	sent    map[string]uint64        // bytes sent that are already metered, by interface
 	failing bool                     // the last status that was recorded
 }
 
@@ -50,7 +50,7 @@ type group struct {
 	at            int64
 }
 
-// due reports whether a period of an instance ends with this round.
+// due reports whether an instance's metric period ends with this round.
 func (r *round) due(i *inventory.Instance) bool {
 	end := r.minute.Add(time.Minute)
 	return i.Monitoring || end.Truncate(basicPeriod).Equal(end)
@@ -80,6 +80,8 @@ func (s *Sampler) load() error {
 	return nil
 }
 
+// collectInstances records status checks and billable traffic for the running instances, usage metrics for those that
+// are due, and the Auto Scaling group aggregates.
 func (r *round) collectInstances(ctx context.Context) {
 	if err := r.load(); err != nil {
 		r.problem = err
@@ -205,7 +207,8 @@ func (r *round) recordUsage(ctx context.Context, s *instanceState, now reading) 
 		metric.One("EBSReadBytes", "Bytes", total[2]), metric.One("EBSWriteBytes", "Bytes", total[3]))...)
 }
 
-// volumeValues begins with the four values that are summed up for the instance.
+// volumeValues returns a volume's metrics between the readings a and b. The caller sums the first four for the
+// instance.
 func volumeValues(a, b hypervisor.DiskStats, elapsed time.Duration) []metric.Value {
 	reading, writing := growth(a.ReadTime, b.ReadTime), growth(a.WriteTime, b.WriteTime)
 	return []metric.Value{

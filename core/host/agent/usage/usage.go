@@ -47,7 +47,7 @@ type Config struct {
 // Sampler remembers the last readings of a host's counters.
 type Sampler struct {
 	cfg Config
-	// started is when this process began to count. The counters of anything younger began at zero since.
+	// started is when this process began to count. Counters of resources created later are known to start at zero.
 	started   time.Time
 	records   *inventory.Snapshot
 	instances []*instanceState // the running instances of records, sorted by id

@@ -76,7 +76,7 @@ func (c *Controller) newQueue(
 		Name: name, Workers: c.cfg.Workers, Account: account, Sources: sources, Logger: c.log, Metrics: c.cfg.Metrics,
 		Reconcile: func(ctx context.Context, id ID) (controller.Result, error) {
 			err := f(ctx, string(id))
-			if errors.Is(err, ErrElsewhere) { // the work has left with the volume
+			if errors.Is(err, ErrElsewhere) { // the volume has moved to another host
 				err = nil
 			}
 			return controller.Result{}, err
@@ -130,8 +130,8 @@ func (c *Controller) HostsChanged() { c.placement.AddNow(controller.Singleton{})
 // VolumeDeparted schedules the removal of the files of the volumes and mirrors that have left this host.
 func (c *Controller) VolumeDeparted() { c.departures.AddNow(controller.Singleton{}) }
 
-// Lock waits until the caller alone may change the files of the volumes, or which VM has them open. A merge, a fill or
-// a handover that holds one of the locks is interrupted, and continues later.
+// Lock acquires the volumes' locks, which are required to change their files or which VM has them open. A layer merge,
+// a fill from a snapshot or a transfer that holds one of them is interrupted, and resumes later.
 func (c *Controller) Lock(ctx context.Context, volumes ...string) (release func(), err error) {
 	return c.locks.Acquire(ctx, nil, volumes...)
 }
@@ -204,7 +204,7 @@ func (c *Controller) modify(ctx context.Context, s *stack) error {
 	return c.cfg.Compute.Hosting.VolumeModified(ctx, s.Volume)
 }
 
-// Remove deletes the files of a volume that no VM has.
+// Remove deletes the files of a volume that no VM has open.
 func (c *Controller) Remove(ctx context.Context, id string) error {
 	release, err := c.locks.Acquire(ctx, nil, id)
 	if err != nil {
@@ -233,7 +233,8 @@ func (c *Controller) removeDeparted(ctx context.Context) error {
 // Sweep looks for orphans, and reports the volumes that have lost their files or have them again.
 // It returns the volumes and mirrors on this host, by id.
 func (c *Controller) Sweep(ctx context.Context) (map[string]*records.Volume, error) {
-	volumes, err := c.cfg.Compute.Hosting.VolumesOn(kv.AllowStale(ctx, true), c.cfg.Host) // each finding is confirmed
+	// Stale is fine: each finding is rechecked.
+	volumes, err := c.cfg.Compute.Hosting.VolumesOn(kv.AllowStale(ctx, true), c.cfg.Host)
 	if err != nil {
 		return nil, err
 	}

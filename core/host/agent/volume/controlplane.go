@@ -61,7 +61,7 @@ type Chunks interface {
 	) error
 }
 
-// Keys opens the keys of encrypted volumes. *volumekey.Service implements it.
+// Keys decrypts the keys of encrypted volumes. *volumekey.Service implements it.
 type Keys interface {
 	Open(ctx context.Context, k *records.SealedKey) (kms.DataKey, error)
 }

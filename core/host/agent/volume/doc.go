@@ -1,5 +1,6 @@
-// Package volume keeps the volumes of one host in line with their records. It creates, resizes, fills and deletes
-// volumes, takes and stores their snapshots, keeps their mirrors in sync, and hands them over to other hosts.
+// Package volume keeps the volumes of one host in line with their records. It creates, resizes, fills (initializes from
+// a snapshot) and deletes volumes, takes and stores their snapshots, keeps their mirrors in sync, and hands them over
+// to other hosts.
 //
 // It guarantees that one goroutine at a time changes the files of a volume, or which VM has them open; that every step
 // can be repeated after a crash; and that a volume whose files are lost is reported as failed instead of being created

@@ -17,8 +17,8 @@ type Files interface {
 	open(ctx context.Context, account, id string) (*stack, error)
 	// resize applies the size and the limits in the volume's record.
 	resize(ctx context.Context, s *stack) error
-	// prepareFreeze creates the layer for the unfrozen snapshot of a volume. It returns the disk if a VM has to switch
-	// to it.
+	// prepareFreeze creates the new top layer for a snapshot whose point in time is not yet fixed (see layers.go). It
+	// returns the disk if a VM has to switch to it.
 	prepareFreeze(ctx context.Context, v *records.Volume) (*hypervisor.Disk, error)
 	// mergeStep merges one frozen layer that no pending snapshot needs. If done is false, the caller must open the
 	// volume again and repeat the call.
@@ -33,7 +33,7 @@ type Files interface {
 
 	// The following methods need no lock.
 
-	// storeSnapshot stores the layers below a freeze.
+	// storeSnapshot uploads the layers that were frozen for the snapshot f.
 	storeSnapshot(ctx context.Context, s *stack, f records.Freeze) error
 	// syncMirror brings the mirror of a volume in sync, and records that.
 	syncMirror(ctx context.Context, v *records.Volume) error

@@ -131,7 +131,7 @@ func (st *Store) layersOf(v *records.Volume) (*stack, error) {
 // lostTop reports whether the newest layer is missing, without which the volume would silently go back in time.
 func (s *stack) lostTop() bool { return !s.MultiAttach && s.numbers[0] < s.Top }
 
-// hasEmptyLayer reports whether a mirrored volume has a file without even a header. That shows corruption also if the
+// hasEmptyLayer reports whether a mirrored volume has a file without even a header. That reveals corruption even if the
 // write-intent log was lost with the data.
 func (s *stack) hasEmptyLayer() bool {
 	return s.Mirrored && slices.ContainsFunc(s.paths, func(path string) bool {
@@ -171,7 +171,7 @@ func (st *Store) backingOf(ctx context.Context, v *records.Volume) (*hypervisor.
 	return st.cfg.Images.Backing(ctx, v)
 }
 
-// disk returns the disk that is left without the top skip layers.
+// disk returns the volume as a hypervisor disk, omitting the top skip layers.
 func (s *stack) disk(skip int) *hypervisor.Disk {
 	d := &hypervisor.Disk{Serial: vm.DiskSerial(s.ID), Path: s.paths[skip], Layers: s.paths[skip+1:],
 		Format: hypervisor.QCOW2, Backing: s.backing, Key: s.key,
@@ -188,7 +188,7 @@ func (s *stack) disk(skip int) *hypervisor.Disk {
 	return d
 }
 
-// from returns how many layers have at least the number n, which is above Bottom.
+// from returns the number of layers numbered n or higher. n must be above Bottom.
 func (s *stack) from(n uint32) int {
 	return slices.IndexFunc(s.numbers, func(have uint32) bool { return have < n })
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The host of a volume sends the volume's files to the mirror host, which keeps them as they come. A volume without a
+// The host of a volume sends the volume's files to the mirror host, which stores them unchanged. A volume without a
 // mirror has a mirror host only while it is transferred to that host.
 
-// mirrorCheck is the interval at which mirrors are asked whether they are there.
+// mirrorCheck is the interval between liveness checks of mirrors.
 const mirrorCheck = 2 * time.Second
 
 func (c *Controller) listStaleMirrors(_ context.Context, add func(ID)) error {
@@ -58,7 +58,7 @@ func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
 		err = c.handOver(ctx, v)
 	}
 	if err != nil {
-		controller.Sleep(ctx, time.Second) // its own commits cause another call at once
+		controller.Sleep(ctx, time.Second) // this call's own commits would trigger an immediate retry
 	}
 	return err
 }

@@ -19,7 +19,8 @@ func (c *Controller) Orphans() []string {
 	return nil
 }
 
-// findOrphans reads the metadata store only if there are files of other volumes than the known ones.
+// findOrphans returns the volumes that have files but no record. It reads the metadata store only if it finds files of
+// volumes outside known.
 func (c *Controller) findOrphans(ctx context.Context, known map[string]*records.Volume) ([]string, error) {
 	before, err := c.withFilesExcept(known)
 	if err != nil || len(before) == 0 {

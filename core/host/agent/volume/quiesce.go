@@ -31,7 +31,8 @@ func (c *Controller) newThawQueue() *controller.Controller[guest] {
 	})
 }
 
-// quiesce tries to freeze disks while the guest's file systems are frozen, and reports whether that has worked.
+// quiesce tries to switch disks to new top layers while the guest's file systems are frozen, and reports whether that
+// has worked.
 func (c *Controller) quiesce(ctx context.Context, g guest, disks []hypervisor.Disk) bool {
 	waiting, cancel := context.WithTimeout(controller.ForAccount(ctx, g.account), quiesceWait)
 	defer cancel()
@@ -67,7 +68,7 @@ func (c *Controller) thaw(ctx context.Context, g guest) (controller.Result, erro
 		return controller.Result{}, err
 	}
 	defer release()
-	if c.cfg.Hypervisor.Thaw(thawing, g.instance) != nil { // no failure of the host
+	if c.cfg.Hypervisor.Thaw(thawing, g.instance) != nil { // not the host's failure, so retry without an error
 		return controller.Result{AgainAfter: thawPause}, nil
 	}
 	return controller.Result{}, nil

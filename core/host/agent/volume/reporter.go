@@ -28,7 +28,7 @@ type reporter struct {
 	log     *slog.Logger
 }
 
-// own reads a volume of this host.
+// own reads a volume's record. It returns ErrElsewhere unless the volume is on this host.
 func (r reporter) own(ctx context.Context, account, id string) (*records.Volume, error) {
 	v, err := r.compute.Hosting.Volume(ctx, account, id)
 	if err == nil && v.Host != r.host {
@@ -45,7 +45,7 @@ func (r reporter) reportOpened(ctx context.Context, v *records.Volume, err error
 		err = r.compute.Hosting.VolumeCreated(ctx, v, "")
 	case problem != "" && v.Error == "" && (v.Creating || errors.Is(err, errLost)):
 		r.log.Error("a volume cannot be used", "volume", v.ID, "err", err)
-		if v.Protected() { // the mirror takes over, and sends it back
+		if v.Protected() { // the mirror takes over and copies the volume back
 			err = ErrElsewhere
 		}
 		err = cmp.Or(r.compute.Hosting.VolumeCreated(ctx, v, problem), err)
@@ -53,7 +53,7 @@ func (r reporter) reportOpened(ctx context.Context, v *records.Volume, err error
 	return err
 }
 
-// reportStall records an error that will keep a volume from being filled. It returns err.
+// reportStall records an error that will keep a volume from being initialized from its snapshot. It returns err.
 func (r reporter) reportStall(ctx context.Context, v *records.Volume, err error) error {
 	if problem := records.Problem(err); problem != "" {
 		r.log.Error("a volume cannot read its snapshot", "volume", v.ID, "err", err)

@@ -55,7 +55,7 @@ func (c *Controller) freeze(ctx context.Context, v *records.Volume, off bool) er
 	return c.cfg.Compute.Hosting.VolumesFrozen(ctx, c.cfg.Host, v.Account, layers, quiesced)
 }
 
-// FreezeWhileOff freezes the volumes of an instance whose VM is off, as far as snapshots wait for that.
+// FreezeWhileOff performs the pending snapshot freezes for the volumes of an instance whose VM is off.
 func (c *Controller) FreezeWhileOff(ctx context.Context, i *records.Instance) error {
 	for _, d := range i.Disks {
 		v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, d.Volume)
@@ -97,9 +97,10 @@ func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 // errNotMerged means that a layer could not be copied into the layer below. The files read as they did before.
 var errNotMerged = errors.New("cannot merge a volume layer")
 
-// maxUnmerged is the number of layers from which snapshots wait for a merge that fails. libvirt opens at most 200.
+// maxUnmerged is the layer count at which a failing merge starts to block snapshots. libvirt opens at most 200 layers.
 const maxUnmerged = 100
 
+// mergeAndStore merges unneeded layers, and then stores the oldest pending snapshot, if there is one.
 func (c *Controller) mergeAndStore(ctx context.Context, v *records.Volume) error {
 	s, err := c.merge(ctx, v)
 	problem := records.Problem(err)

@@ -50,10 +50,10 @@ type Store struct {
 	reporter reporter
 	life     context.Context // for connections that outlive the call that opens them
 	work     sync.WaitGroup
-	socket   string // at which snapshots and mirrored layers are exported; empty if they are not
+	socket   string // NBD socket for snapshots and mirrored layers; empty if there is none
 
-	// A volume's lock in roles is held while its mirror is received or removed, and while its set is made. So a host
-	// that takes over a volume has ended the connection from the previous host.
+	// roles locks a volume while its mirror is received or removed, and while its volumemirror.Set is created. So a
+	// host closes the previous host's connection before it takes over a volume.
 	roles     keylock.Locks
 	transfers *controller.Turns // limits how many volumes are compared with another host at a time
 
@@ -118,6 +118,8 @@ func (st *Store) open(ctx context.Context, account, id string) (*stack, error) {
 	return s, st.reporter.reportOpened(ctx, v, err)
 }
 
+// makeVolume creates a volume's bottom layer if the volume never had files. It returns errLost if expected files are
+// missing or empty.
 func (st *Store) makeVolume(ctx context.Context, s *stack) error {
 	d := s.disk(len(s.paths) - 1)
 	path := d.Path
@@ -133,7 +135,7 @@ func (st *Store) makeVolume(ctx context.Context, s *stack) error {
 	if s.Overlay || s.Filling || from.Snapshot == "" {
 		from = nil
 	}
-	d.Path, d.Through = path+hostfs.Partial, "" // a mirror begins once the volume is made
+	d.Path, d.Through = path+hostfs.Partial, "" // mirroring starts only after creation
 	if err := st.cfg.Creator.Create(ctx, d, s.SizeGiB, from); err != nil {
 		return errors.Join(fmt.Errorf("make %s: %w", s.ID, err), hostfs.Remove(d.Path))
 	}

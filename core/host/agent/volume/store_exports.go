@@ -77,7 +77,7 @@ func (st *Store) serveExport(ctx context.Context, conn *net.UnixConn) error {
 		return errors.Join(err, conn.Close())
 	}
 	return nbd.Serve(ctx, conn, func(ctx context.Context, name string) (nbd.Export, error) {
-		if int(uid) != os.Geteuid() { // the agent connects for qemu's tools
+		if int(uid) != os.Geteuid() { // the agent's own user, for qemu tools, may open any export
 			id, _, _ := strings.Cut(filepath.Base(name), ".")
 			v, err := st.exported(ctx, id)
 			if err != nil {
@@ -162,10 +162,10 @@ type layer struct {
 	volume *records.Volume
 	name   string
 	file   *os.File
-	set    atomic.Pointer[volumemirror.Set] // nil for a VM that has arrived, until it writes; never replaced
+	set    atomic.Pointer[volumemirror.Set] // set once; for a VM that migrated here, nil until its first write
 }
 
-// Size is more than any layer needs, since an export cannot grow.
+// Size returns a size larger than any layer needs, because an NBD export cannot grow.
 func (*layer) Size() int64 { return 1 << 47 }
 
 // Extent reports the whole range as data; the file format knows where the holes are.
@@ -212,7 +212,7 @@ func (l *layer) change(ctx context.Context, f func(*volumemirror.Set) error) err
 		l.set.CompareAndSwap(nil, set)
 	}
 	err := f(l.set.Load())
-	// the emulator of a guest that has migrated flushes when it ends
+	// These errors are expected, because the emulator of a migrated guest flushes when it exits.
 	left := errors.Is(err, ErrElsewhere) || errors.Is(err, volumemirror.ErrClosed)
 	if err != nil && ctx.Err() == nil && !left {
 		l.store.log.Warn("a mirrored volume cannot be written", "volume", l.volume.ID, "err", err)

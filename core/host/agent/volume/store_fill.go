@@ -59,7 +59,7 @@ func (st *Store) copyMissingBlocks(ctx context.Context, v *records.Volume) error
 	if err != nil {
 		return err
 	}
-	// known before the lock is released
+	// Ignore cancellation, so that the result is recorded before the lock is released.
 	return st.cfg.Compute.Hosting.VolumeFilled(context.WithoutCancel(ctx), v, s.numbers[0], s.Bottom)
 }
 
@@ -70,8 +70,8 @@ func (st *Store) pull(ctx context.Context, s *stack, progress func(percent int))
 		return err
 	}
 	err := st.cfg.Hypervisor.PullDisk(ctx, s.Instance, vm.DiskSerial(s.ID), s.FillRate, func(percent int) {
-		// Blocks that the guest reads are copied too. Where that needs a new table, qemu syncs the layer, and the guest
-		// would wait for all that was pulled until then.
+		// Sync during the pull. A guest read also copies blocks, and if that needs a new qcow2 table, qemu syncs the
+		// layer. The guest would then wait for all unsynced data.
 		if err := hostfs.Sync(s.paths[0]); err != nil {
 			st.log.Warn("cannot sync a volume that is being initialized", "volume", s.ID, "err", err)
 		}
@@ -104,7 +104,7 @@ func (st *Store) reportPulled(ctx context.Context, s *stack) (filled bool, err e
 		return false, err
 	}
 	bottom := slices.Index(s.paths, open[len(open)-1])
-	if bottom < 0 { // the export
+	if bottom < 0 { // the VM still has the snapshot export as its backing file
 		return false, nil
 	}
 	return true, st.cfg.Compute.Hosting.VolumeFilled(context.WithoutCancel(ctx), s.Volume, s.numbers[0],

@@ -46,12 +46,13 @@ func (st *Store) allSets() map[string]*volumemirror.Set {
 	return maps.Clone(st.sets)
 }
 
-// mirrorOf returns the set of a mirrored volume of this host.
+// mirrorOf returns the volumemirror.Set of a mirrored volume on this host, creating it if needed.
 func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*volumemirror.Set, error) {
 	if set := st.openSet(v.ID); set != nil {
 		return set, nil
 	}
-	// a delayed call must not close the current host's connection
+	// Check ownership before locking, so that a delayed call cannot close the connection from the volume's current
+	// host.
 	if _, err := st.reporter.own(ctx, v.Account, v.ID); err != nil {
 		return nil, err
 	}
@@ -106,7 +107,7 @@ func (st *Store) newSet(v *records.Volume) *volumemirror.Set {
 		if err != nil {
 			return err
 		}
-		if err := st.check(now); err != nil { // the mirror is all that is left
+		if err := st.check(now); err != nil { // never mark the mirror stale if it is the only intact copy
 			return err
 		}
 		if now.Protected() {
@@ -182,7 +183,7 @@ func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, r
 	}
 	var fetch sync.WaitGroup
 	defer fetch.Wait()
-	// a delayed call must not abort another one
+	// Check before locking, so that a delayed call cannot abort the current one.
 	if _, err := st.expectedMirror(ctx, c.NodeID(), account, id, epoch); err != nil {
 		return err
 	}
@@ -226,7 +227,8 @@ func (st *Store) expectedMirror(ctx context.Context, from, account, id string, e
 	return v, err
 }
 
-// standBy fetches the image below a mirror, so that a recovery need not wait for it. A mirror needs no key.
+// standBy prefetches a mirror's backing image, so that a failover need not wait for it. It also removes the volume's
+// key from the hypervisor, because a mirror needs none.
 func (st *Store) standBy(ctx context.Context, v *records.Volume) {
 	err := st.ForgetKeys(ctx, v.Account, v.ID)
 	if _, fetched := st.backingOf(ctx, v); errors.Join(err, fetched) != nil && ctx.Err() == nil {

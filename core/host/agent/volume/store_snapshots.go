@@ -35,8 +35,8 @@ func (st *Store) prepareFreeze(ctx context.Context, v *records.Volume) (*hypervi
 	return s.disk(0), s.syncLayer(ctx, s.paths[1]) // otherwise the guest would wait for this sync during the freeze
 }
 
-// storeSnapshot stores the layers below a freeze. It needs no lock: only Controller.reconcileSnapshots changes frozen
-// layers.
+// storeSnapshot uploads the layers that were frozen for the snapshot f. It needs no lock: only
+// Controller.reconcileSnapshots changes frozen layers.
 func (st *Store) storeSnapshot(ctx context.Context, s *stack, f records.Freeze) error {
 	d := s.disk(0)
 	switch {
@@ -99,7 +99,7 @@ func (st *Store) mergeStep(ctx context.Context, s *stack) (done bool, err error)
 		return false, fmt.Errorf("%w: %s: %w", errNotMerged, s.paths[at], err)
 	}
 	err = s.syncLayer(ctx, s.paths[at+1])
-	if err == nil { // durably: a layer that came back after the next one was merged would hide newer blocks
+	if err == nil { // remove durably: a layer that came back after the next one was merged would hide newer blocks
 		err = errors.Join(s.removeLayer(ctx, s.paths[at]), hostfs.Sync(st.cfg.Dir.Volumes()))
 	}
 	if err != nil {

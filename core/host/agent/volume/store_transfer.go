@@ -41,8 +41,8 @@ func (st *Store) sendDetached(ctx context.Context, v *records.Volume) error {
 	return st.transfers.Do(ctx, func() error { return st.sendFinal(ctx, v, nil) })
 }
 
-// SendFrozen sends all of a volume in use except a small top layer, and returns the names of the files that will not
-// change. The caller holds the volume's lock.
+// SendFrozen sends an in-use volume to its mirror host, except for a small top layer, and returns the names of the
+// files that will not change. The caller holds the volume's lock.
 func (st *Store) SendFrozen(ctx context.Context, v *records.Volume) (frozen []string, err error) {
 	for range maxRounds {
 		s, err := st.freezeForMigration(ctx, v)

@@ -2,11 +2,12 @@
 //
 // # Guarantees
 //
-//   - Failures are limited for each pair of a name and a source, for each source, and for each name.
+//   - Failures are limited per (name, source address) pair, per source, and per name.
 //   - Only the first of these limits applies to a pair that has succeeded before. So failures from other sources, or
-//     with other names, do not lock a user out of a place where the user has signed in.
-//   - A single source cannot reach the limit of a name.
-//   - Attempts count from their beginning, so concurrent attempts get no further than others. Their number is limited.
+//     with other names, do not lock a user out of an address from which the user has signed in.
+//   - A single source cannot exhaust a name's limit.
+//   - An attempt counts as a failure until it succeeds, so parallel attempts gain no extra guesses. Concurrency is also
+//     limited.
 //   - An account holds no more concurrency slots than it leaves free. A tenant controls how long an attempt takes, by
 //     a slow identity provider for example, and must not block the sign-ins of other accounts.
 //   - Memory is limited, and an attempt that is refused takes none.
@@ -35,7 +36,7 @@ var (
 )
 
 const (
-	maxRunning          = 32 // attempts of pairs that have not succeeded before
+	maxRunning          = 32 // concurrent attempts by pairs that have not succeeded before
 	maxRunningPerSource = 4
 	maxBuckets          = 1 << 16
 	maxKnown            = 1 << 14
@@ -131,11 +132,12 @@ func (l *Limiter) end(source netip.Addr, buckets []bucket, succeeded bool) {
 	if !succeeded {
 		return
 	}
-	// Earlier failures stay, because they may come from an attacker behind the same gateway.
+	// Refund only this attempt. Earlier failures still count, because they may come from an attacker behind the same
+	// gateway.
 	for _, b := range buckets {
 		l.full[b.key] = l.full[b.key].Add(-b.interval)
 	}
-	for key := range l.known { // in random order
+	for key := range l.known { // evict random entries to make room
 		if len(l.known) < maxKnown {
 			break
 		}

@@ -1,5 +1,5 @@
 // Package dpop verifies the proofs of RFC 9449, by which a client shows that it holds the private key that its token is
-// bound to. It accepts only ES256, as AWS does. It keeps no state, so a proof can be repeated while it is fresh.
+// bound to. It accepts only ES256, as AWS does. It keeps no state, so a proof can be replayed while it is fresh.
 package dpop
 
 import (
@@ -48,7 +48,7 @@ func Verify(proof, host, path string, now time.Time) (key []byte, err error) {
 		new(big.Int).SetBytes(signature[:size]), new(big.Int).SetBytes(signature[size:])) {
 		return nil, errors.New("its signature is wrong")
 	}
-	// The scheme is not compared, because a proxy may end TLS.
+	// The scheme is not compared, because a proxy may terminate TLS.
 	if u, err := url.Parse(claims.HTU); err != nil || claims.HTM != "POST" || u.Path != path ||
 		!strings.EqualFold(withoutDefaultPort(u.Host), withoutDefaultPort(host)) {
 		return nil, errors.New("it was made for another request")
@@ -72,8 +72,8 @@ func decode(text string) []byte {
 	return b
 }
 
-// coordinate restores the leading zeros that the AWS SDK for Go omits, and for which JOSE libraries refuse one key in
-// 128.
+// coordinate decodes an EC coordinate and restores its leading zeros. The AWS SDK for Go omits them, which makes JOSE
+// libraries reject one key in 128.
 func coordinate(text string) []byte {
 	b := decode(text)
 	return append(make([]byte, max(0, size-len(b))), b...)

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	keyLifetime = time.Minute // time after which a key that the provider has withdrawn is refused
+	keyLifetime = time.Minute // cache lifetime; bounds how long a withdrawn key is accepted
 	// minimum time between two requests for the keys of a provider, however many bad tokens arrive
 	fetchInterval = time.Second
 	fetchTimeout  = 10 * time.Second

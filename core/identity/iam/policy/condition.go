@@ -36,7 +36,8 @@ const (
 	ForAllValues         // true if every value of the request matches, even if there are none
 )
 
-// test compares a value of the request with a value of the policy. It is the test of the positive operator.
+// test describes how a condition operator compares a request value with a policy value. compare is always the
+// non-negated comparison.
 type test struct {
 	negated bool
 	pattern bool // the policy's value may contain wildcards

@@ -184,7 +184,8 @@ func (s *Statement) TextLength() (n int) {
 	return n
 }
 
-// AllowsService reports whether a statement allows some action of a service, such as "s3", on some condition.
+// AllowsService reports whether a statement allows some action of a service, such as "s3", ignoring resources and
+// conditions.
 func (d *Document) AllowsService(service string) bool {
 	return slices.ContainsFunc(d.Statements, func(s Statement) bool {
 		return s.Effect == Allow && s.NotAction != matchAny(s.Actions, func(a string) bool {

@@ -23,14 +23,15 @@ type restore struct {
 	warn     func(unsupported string)
 }
 
-// WithRestore returns the context for a rollback that puts back what an earlier version has stored. No client can set
+// WithRestore returns the context for a rollback that restores a policy stored by an earlier version. No client can set
 // it. CheckEnforceable then accepts the unsupported condition keys and ARNs that occur in the text previous, and calls
 // warn for each.
 func WithRestore(ctx context.Context, previous string, warn func(unsupported string)) context.Context {
 	return context.WithValue(ctx, restoreKey{}, restore{previous, warn})
 }
 
-// restored reports whether ctx restores a condition key or an ARN, and then gives the warning.
+// restored reports whether ctx is a rollback (see WithRestore) whose previous policy contains the unsupported key or
+// ARN. If so, it emits the warning.
 func restored(ctx context.Context, unsupported string) bool {
 	r, ok := ctx.Value(restoreKey{}).(restore)
 	if !ok || !strings.Contains(r.previous, unsupported) {

@@ -37,6 +37,7 @@ type grammar struct {
 	sids   map[string]bool
 }
 
+// need records fault for a stage if ok is false, unless the stage already has one.
 func (g *grammar) need(ok bool, stage int, fault string) {
 	if !ok && g.faults[stage] == "" {
 		g.faults[stage] = fault
@@ -136,7 +137,7 @@ func (g *grammar) object(value any) map[string]any {
 	return object
 }
 
-// onlyMembers records a fault if an object has another field, or one that is null.
+// onlyMembers records a fault if an object has a field that is not in names, or a null field.
 func (g *grammar) onlyMembers(object map[string]any, names ...string) {
 	for name, value := range object {
 		g.need(slices.Contains(names, name) && value != nil, stageSyntax, syntaxFault)

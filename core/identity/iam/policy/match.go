@@ -60,8 +60,8 @@ func (p pattern) begins(text []rune) bool {
 }
 
 // find returns the end of the first substring in text that matches p, which has no star, or -1. It is the shift-and
-// algorithm: bit i of the state indicates that the text so far ends with p[:i+1]. A character takes one step for every
-// 64 of p.
+// algorithm: bit i of the state indicates that the text so far ends with p[:i+1]. Each character of text costs one step
+// per 64 elements of p.
 func (p pattern) find(text []rune) int {
 	if len(p) <= 16 || len(p) > len(text) { // not worth the masks
 		for i := 0; i+len(p) <= len(text); i++ {

@@ -42,7 +42,7 @@ type Lenience struct {
 	// Tenants allows any name, or none, as the account of an AWS principal; a name alone is an account. Such a
 	// principal matches nobody, unless the name is an account id.
 	Tenants bool
-	// NoResource allows statements without a Resource element. They apply to nothing and are omitted of the parsed
+	// NoResource allows statements without a Resource element. They apply to nothing and are omitted from the parsed
 	// document.
 	NoResource bool
 	// SameSids allows several statements with the same Sid.
@@ -57,7 +57,7 @@ type Lenience struct {
 // Parse parses and validates a document of at most MaxDocument bytes. All errors wrap ErrMalformed.
 func Parse(data []byte, kind Kind) (*Document, error) { return ParseLeniently(data, kind, Lenience{}) }
 
-// ParseLeniently is like Parse, but also accepts the deviations that the argument may enables.
+// ParseLeniently is like Parse, but also accepts the deviations enabled in its [Lenience] argument.
 func ParseLeniently(data []byte, kind Kind, may Lenience) (*Document, error) {
 	if len(data) > MaxDocument {
 		return nil, malformed("policy exceeds the maximum size of %d bytes", MaxDocument)
@@ -257,7 +257,8 @@ func (w *wireStatement) build(kind Kind, may Lenience) (*Statement, error) {
 
 var validAction = regexp.MustCompile(`^(\*|[A-Za-z0-9-]+:[A-Za-z0-9*?]+)$`)
 
-// pair returns the values of an element or of its Not form. It refuses both at once, and neither if required is true.
+// pair returns the values of an element or of its Not form. It fails if both are present, or if required is set and
+// neither is.
 func pair(name string, pos, neg stringList, required bool) ([]string, bool, error) {
 	switch {
 	case pos != nil && neg != nil:

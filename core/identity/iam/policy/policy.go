@@ -120,8 +120,8 @@ type Request struct {
 	Context         map[string][]string // condition keys, in lower case
 	Keys            Keys                // provides the keys that are not in Context; may be nil
 
-	// Limit, if positive, is the most steps that all decisions on the request may take together. Beyond the limit, each
-	// decision is an explicit deny.
+	// Limit, if positive, caps the total steps (units of work; see steps.go) of all decisions on the request. Beyond
+	// the limit, each decision is an explicit deny.
 	Limit int
 
 	steps, end int // steps used so far, and the limit for the current decision
@@ -136,7 +136,7 @@ func (r *Request) values(key string) []string {
 	if v, ok := r.Context[key]; ok || r.Keys == nil {
 		return v
 	}
-	r.afford(stepsOfKey) // the caller's next step finds out if that was too much
+	r.afford(stepsOfKey) // the caller's next afford detects an overrun
 	return r.Keys.Values(key)
 }
 
@@ -213,7 +213,7 @@ func (s *Statement) matches(r *Request, variables bool) bool {
 		s.failedCondition(r, variables) == nil
 }
 
-// ownPrefix begins the actions that AWS does not have.
+// ownPrefix is the prefix of Aureole-specific actions.
 const ownPrefix = "aureole:"
 
 // isForOperators reports whether an action is about more than the caller's own account.
@@ -231,7 +231,8 @@ func (s *Statement) hasAction(r *Request) bool {
 		ok, steps := matchAction(p, r.Action)
 		return r.afford(steps) && ok
 	}
-	// Policies that were written for AWS allow "*", or all but IAM, and mean one account.
+	// Operator actions need an explicit "aureole:" pattern. Policies written for AWS often allow "*" or use NotAction,
+	// but mean to grant access to only one account.
 	if s.Effect == Allow && isForOperators(r.Action) {
 		return !s.NotAction && matchAny(s.Actions, func(p string) bool {
 			return len(p) > len(ownPrefix) && strings.EqualFold(p[:len(ownPrefix)], ownPrefix) && matches(p)
@@ -310,7 +311,7 @@ func Pack(docs []*Document) []Document {
 		packed[i] = *d
 		packed[i].Statements = take(&statements, len(d.Statements))
 		if d.Version == Version2012 {
-			packed[i].Version = Version2012 // the constant's bytes
+			packed[i].Version = Version2012 // share the constant instead of the parser's copy
 		}
 	}
 	return packed

@@ -8,8 +8,8 @@ import (
 // AccessLogService is the principal that writes the access logs of load balancers.
 const AccessLogService = "logdelivery.elasticloadbalancing.amazonaws.com"
 
-// accessLogAccounts are the accounts of AWS, one for each region from before August 2022, by which older policies and
-// Terraform's aws_elb_service_account name [AccessLogService].
+// accessLogAccounts lists AWS's ELB account IDs, one per region launched before August 2022. Older policies and
+// Terraform's aws_elb_service_account use them to refer to [AccessLogService].
 var accessLogAccounts = [...]string{
 	"009996457667", "027434742980", "033677994240", "037604701340", "048591011584", "054676820928", "076674570225",
 	"098369216593", "114774131450", "127311923021", "156460612806", "190560391635", "383597477331", "507241528517",

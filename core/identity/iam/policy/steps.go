@@ -10,7 +10,7 @@ import (
 // explicit deny.
 const maxSteps = 2 << 20
 
-// The steps of work that does not depend on the length of a text.
+// The costs of basic operations, in steps.
 const (
 	stepsOfItem  = 32  // a principal or a condition of a statement
 	stepsOfParse = 24  // a number, a date or an address
@@ -37,7 +37,7 @@ func (r *Request) afford(steps int) bool {
 	return r.steps <= r.end
 }
 
-// affordText is afford for comparing a value of a policy with a subject.
+// affordText is like afford, with the cost of comparing a policy value with subject.
 func (r *Request) affordText(value, subject string) bool {
 	searches := strings.IndexByte(value, '*') != strings.LastIndexByte(value, '*')
 	switch {
@@ -46,7 +46,7 @@ func (r *Request) affordText(value, subject string) bool {
 	case searches:
 		return r.afford(len(value) + len(subject))
 	}
-	return r.afford(1 + (len(value)+len(subject))/8) // package strings compares whole words
+	return r.afford(1 + (len(value)+len(subject))/8) // package strings compares eight bytes at a time
 }
 
 // affordPattern is affordText for a compiled pattern.

@@ -75,7 +75,8 @@ func (t Translation) resources(s Statement) (parts []Statement, _ error) {
 			plain = append(plain, pattern)
 			continue
 		case key != "" && (s.Effect == Allow || s.NotResource):
-			// Eucalyptus refuses the types and zones that no statement allows. Here, no launch would ask for them.
+			// Eucalyptus denies instance types and zones that no statement allows. This server never authorizes them as
+			// resources, so the restriction would be lost.
 			return nil, untranslatable(pattern, "Use the condition key "+key+".")
 		case resourceType == "vmtype":
 			a.resource = "instance/*"
@@ -110,7 +111,7 @@ func (t Translation) resources(s Statement) (parts []Statement, _ error) {
 	return append([]Statement{s}, parts...), nil
 }
 
-// arn translates a pattern of ARNs, and returns other text as it is. Without wildcards, the result is for an operator
+// arn translates an ARN pattern, and returns other text unchanged. wildcards is false if the result is for an operator
 // that compares literally.
 func (t Translation) arn(pattern string, restricts, wildcards bool) (string, error) {
 	original, ok := splitARN(pattern)
@@ -165,7 +166,7 @@ func (t Translation) region(pattern string, restricts bool) string {
 	switch before, after := Matches(pattern, t.SourceRegion), Matches(pattern, t.Region); {
 	case before && !after:
 		return t.Region
-	case after && !before && !restricts: // it was about another region, and must not begin to grant something
+	case after && !before && !restricts: // it referred to another region, and must not start granting access here
 		return t.SourceRegion
 	}
 	return pattern

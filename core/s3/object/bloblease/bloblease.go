@@ -54,7 +54,7 @@ import (
 type Config struct {
 	Store       kv.Store
 	Node        string        // name of this node; empty if no other node can ever use the metadata store
-	Grace       time.Duration // how long blobs stay after their version has ended
+	Grace       time.Duration // how long blobs are kept after their version is deleted
 	Logger      *slog.Logger
 	Controllers *controller.Metrics // may be nil
 }
@@ -106,7 +106,7 @@ func (t *Table) ReleaseRead(r Read) { t.add(r.leases(), -1) }
 // AcquireWrite protects the blobs whose back reference has the given write ID.
 func (t *Table) AcquireWrite(id rows.VersionID) { t.add([]lease{newLease(leaseWrite, id)}, 1) }
 
-// ReleaseWrite undoes AcquireWrite. The caller's rows must be committed, or must never be.
+// ReleaseWrite undoes AcquireWrite. Call it only once the write has committed or can no longer commit.
 func (t *Table) ReleaseWrite(id rows.VersionID) { t.add([]lease{newLease(leaseWrite, id)}, -1) }
 
 // Len returns the number of leases that requests on this node hold.
@@ -163,7 +163,7 @@ type lease [1 + len(rows.VersionID{})]byte
 const (
 	leaseWrite   = 'w' // a write whose rows are not committed yet
 	leaseVersion = 'v' // a version that is being read
-	leaseKey     = 'k' // its key, since back references of blobs do not have the version
+	leaseKey     = 'k' // a key that is being read; a blob's back reference does not name its version
 )
 
 func newLease(kind byte, id rows.VersionID) (l lease) {
@@ -194,7 +194,7 @@ func (t *Table) all() []lease {
 	return slices.Collect(maps.Keys(t.holders))
 }
 
-// Renew writes the row of this node. It does nothing unless the metadata store is shared.
+// Renew publishes this node's leases in its control shard row. It does nothing unless the metadata store is shared.
 func (t *Table) Renew(ctx context.Context) error {
 	if !t.Shared() {
 		return nil

@@ -11,7 +11,7 @@ import (
 // Limits of S3, from the Amazon S3 API reference.
 const (
 	maxRuleID     = 255
-	maxPrefix     = 1024     // bytes, as of a key
+	maxPrefix     = 1024     // bytes; the maximum key length
 	maxObjectSize = 50 << 40 // bytes
 )
 
@@ -29,7 +29,7 @@ type Version struct {
 	Size        int64
 	Modified    time.Time
 	Class       uint8    // number of its storage class
-	Tags        []string // keys and values in turn
+	Tags        []string // alternating keys and values
 	KMS         bool     // encrypted with SSE-KMS
 	CustomerKey bool     // encrypted with SSE-C
 }

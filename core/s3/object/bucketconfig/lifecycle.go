@@ -109,11 +109,11 @@ func (r *LifecycleRule) sized() bool {
 // Day is the length of a day. Tests use shorter days, for which midnight has no meaning.
 type Day time.Duration
 
-// CalendarDay is the real length.
+// CalendarDay is the length of a day outside tests.
 const CalendarDay = Day(24 * time.Hour)
 
-// After returns the time n days after t, rounded up to the next midnight. More than the 292 years that a
-// time.Duration can hold count as that many.
+// After returns the time n days after t, rounded up to the next midnight. The offset is capped at the 292 years that a
+// time.Duration can hold.
 func (d Day) After(t time.Time, n int) time.Time {
 	due := t.Add(time.Duration(min(Day(n), math.MaxInt64/max(d, 1)) * d))
 	if d < CalendarDay {

@@ -14,7 +14,7 @@ func parseNamed(data []byte, into any) error {
 	return xml.Unmarshal(slices.Concat([]byte("<c>"), data, []byte("</c>")), into)
 }
 
-// Inventory is a configuration of S3 Inventory.
+// Inventory is an S3 Inventory configuration.
 type Inventory struct {
 	Enabled     bool     `xml:"IsEnabled"`
 	Prefix      string   `xml:"Filter>Prefix"`
@@ -37,12 +37,12 @@ func ParseInventory(data []byte) (*Inventory, error) {
 	return c, parseNamed(data, c)
 }
 
-// MetricsFilter is a configuration of request metrics.
+// MetricsFilter is a request metrics configuration.
 type MetricsFilter struct {
 	ID          string
 	Prefix      string
 	Tags        []tagging.Tag
-	AccessPoint bool // the filter names one, so it selects no request
+	AccessPoint bool // the filter names an access point, so it matches no request
 }
 
 // ParseMetricsFilter parses a stored configuration.

@@ -32,8 +32,8 @@ type ReplicationRule struct {
 	Markers  *bool   `json:",omitempty"` // replicate delete markers
 	KMS      bool    `json:",omitempty"` // replicate objects with SSE-KMS
 	KMSKey   string  `json:",omitempty"` // KMS key for the replicas of objects with SSE-KMS; old rules may have none
-	Remote   bool    `json:",omitempty"` // the destination is in another store
-	Owner    string  `json:",omitempty"` // account that owned the destination in this store when the rule was put
+	Remote   bool    `json:",omitempty"` // the destination is an external S3 endpoint
+	Owner    string  `json:",omitempty"` // owner of the local destination bucket when the rule was stored
 	Peer     bool    `json:",omitempty"` // the destination is in the paired region
 
 	OnlyOriginals bool `json:",omitempty"` // changes of replicas are not sent: ReplicaModifications is Disabled

@@ -74,8 +74,8 @@ type Version struct {
 
 	// Open reads a blob as it is stored, wherever it is.
 	Open func(context.Context, blobref.Ref) io.ReadCloser
-	// Switch points the version at tiered data and releases its previous data, in one commit with the batch with. It
-	// returns ErrChanged if the version's data or lock has changed.
+	// Switch points the version at tiered data and releases its previous data, and commits the given batch atomically
+	// with that change. It returns ErrChanged if the version's data or lock has changed.
 	Switch func(ctx context.Context, body rows.VersionID, with *kv.Batch) error
 	// Recall is like Switch, but copies the tiered data back to local devices.
 	Recall func(context.Context) error

@@ -10,7 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// collect deletes the tiered copies of a shard that nothing needs any more.
+// collect garbage-collects a shard's tiered copies (object data in remote tiers) that no version, reader or backup
+// needs any more.
 func (s *Service) collect(ctx context.Context, shard kv.Shard) (controller.Result, error) {
 	now := kv.TimeOf(s.cfg.Store)
 	if time.Since(now.Corrected) < s.cfg.Grace { // a clock correction may have expired grace periods and leases early
@@ -43,7 +44,7 @@ func (s *Service) collect(ctx context.Context, shard kv.Shard) (controller.Resul
 			lock.Compliance && !now.Passed(time.Unix(lock.Until, 0)) {
 			return nil
 		}
-		// A tier may have been removed just before a move began, which has then uploaded nothing.
+		// If the tier was removed just before the move began, the move uploaded nothing and there is nothing to delete.
 		if all.ofTarget(g.Body.Target) != nil {
 			if err := s.deleteObjects(ctx, g.Body.Target, id); err != nil {
 				return fmt.Errorf("cold: delete from the target %s: %w", g.Body.Target, err)

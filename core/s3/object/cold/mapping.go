@@ -126,7 +126,7 @@ func readMarker(ctx context.Context, b Bucket, o Object) error {
 	return nil
 }
 
-// noteAll queues the work for all versions.
+// noteAll scans all object versions and queues those that may need to change tiers.
 func (s *Service) noteAll(ctx context.Context) error {
 	for _, shard := range kv.IndexShards(s.cfg.Store) {
 		for _, family := range []byte{rows.FamObject, rows.FamVersion} {
@@ -190,7 +190,8 @@ func (s *Service) Remove(ctx context.Context, target string) error {
 		if removed = all.ofTarget(target); removed == nil {
 			return nil
 		}
-		// A move counts its tiered copy first, and then looks at the classes again. So one of the two sees the other.
+		// A move increments the tier's object counter before it rechecks the class mapping. So either this check sees
+		// the move, or the move sees that the tier is unmapped.
 		switch bodies, err := s.sum(ctx, rowKey(tagBodies, []byte(target))); {
 		case err != nil:
 			return err

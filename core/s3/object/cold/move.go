@@ -12,7 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// move is the work for one version. Each step can be repeated, and two nodes may take the same step at once.
+// move transfers one object version's data to the tier where it belongs. The version's data in a remote tier is called
+// its tiered copy. Each step can be repeated, and two nodes may take the same step at once.
 type move struct {
 	*Service
 	name    Name
@@ -20,7 +21,7 @@ type move struct {
 	version *Version // nil if it is gone
 }
 
-// newMove reads the version that a key with tagWork names.
+// newMove returns the move for the version that a work queue key names.
 func (s *Service) newMove(ctx context.Context, shard kv.Shard, work []byte) (_ *move, err error) {
 	m := &move{Service: s, shard: shard}
 	if m.name.Bucket, m.name.Key, m.name.ID, _, err = rows.DecodeKeyed(work[1:]); err != nil {
@@ -46,6 +47,8 @@ func (s *Service) settle(ctx context.Context, shard kv.Shard, work row) error {
 	return s.commit(ctx, shard, &b)
 }
 
+// place uploads the version's data to a remote tier or recalls it to local storage, as its storage class requires. If
+// the data is already in the right remote tier, place only updates its lock.
 func (m *move) place(ctx context.Context) error {
 	v := m.version
 	if v == nil {
@@ -85,7 +88,7 @@ func (m *move) begun(ctx context.Context) (id rows.VersionID, _ error) {
 }
 
 // end returns a batch that ends the upload of a tiered copy. Only one such batch can be committed, so the tiered copy
-// becomes either the version's or garbage.
+// is either attached to the version or garbage-collected, never both.
 func (m *move) end(id rows.VersionID) *kv.Batch {
 	var b kv.Batch
 	b.IfValue(m.name.key(tagMove), id[:])
@@ -133,6 +136,8 @@ func (m *move) begin(ctx context.Context, target string, epoch int64) (rows.Vers
 	return id, m.commit(ctx, m.shard, &b)
 }
 
+// upload copies the version's blobs to target, verifies and locks the remote objects, and then switches the version to
+// them.
 func (m *move) upload(ctx context.Context, target string, epoch int64) error {
 	id, err := m.begin(ctx, target, epoch)
 	if err != nil {
@@ -145,7 +150,7 @@ func (m *move) upload(ctx context.Context, target string, epoch int64) error {
 	if err != nil {
 		return err
 	}
-	versions := make(map[string]string) // keyed by key
+	versions := make(map[string]string) // remote version IDs, by remote object key
 	for _, ref := range m.version.Blobs {
 		if versions[r.keyOf(ref)], err = m.uploadBlob(ctx, r, id, ref); err != nil {
 			return fmt.Errorf("cold: upload to the target %s: %w", target, err)
@@ -204,7 +209,8 @@ func (m *move) compare(ctx context.Context, r *remote, versions map[string]strin
 	return nil
 }
 
-// lock applies the version's Object Lock to the remote objects of a tiered copy, or the next step of that lock.
+// lock applies the version's Object Lock to the remote objects of a tiered copy. A long compliance retention is applied
+// in steps; see planLock.
 func (m *move) lock(ctx context.Context, id rows.VersionID) error {
 	var record body
 	key := rowKey(tagBody, id[:])

@@ -22,6 +22,7 @@ const (
 	otherPlaces = "other places"
 )
 
+// pinned reports whether a backup may refer to tiered data that existed from epoch born to epoch died.
 func (s *settings) pinned(born, died int64) bool {
 	for _, p := range s.Pins {
 		if born <= p.Last && p.First <= died {
@@ -43,7 +44,8 @@ func (s *settings) pin(place string, first, last int64) (previous int64) {
 	return previous
 }
 
-// Pin retains the tiered data that exists while snapshot runs, for a backup to place. It returns the backup's epoch.
+// Pin retains the tiered data that exists while snapshot runs, for a backup to the destination named by place. It
+// returns the backup's epoch.
 func (s *Service) Pin(ctx context.Context, place string, snapshot func() error) (epoch int64, _ error) {
 	err := update(ctx, s.cfg.Store, func(all *settings) error {
 		if len(all.Stores) > 0 {
@@ -60,7 +62,7 @@ func (s *Service) Pin(ctx context.Context, place string, snapshot func() error) 
 	return epoch, errors.Join(err, update(ctx, s.cfg.Store, func(all *settings) error {
 		// The pin is missing if the first remote tier was added meanwhile.
 		if last := all.pin(place, epoch, all.Epoch); last != math.MaxInt64 && last > 0 && len(all.Stores) > 0 {
-			// The other snapshot has ended the pin, so newer tiered copies may be gone.
+			// A concurrent backup has already closed the pin's epoch range, so newer tiered data may have been deleted.
 			return errs.New(errs.Conflict, "",
 				"another backup to the same destination started at the same time; try again")
 		}

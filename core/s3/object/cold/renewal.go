@@ -13,12 +13,13 @@ import (
 // retention is not copied in full, but extended in steps. The invariants:
 //
 //   - A compliance retention in the remote tier is never shortened, even if it is longer than a step.
-//   - While it ends before the version's, a row with tagRenewal is due renewalLead before that end.
+//   - While the remote retention expires before the version's own, a renewal (tagRenewal) is scheduled renewalLead
+//     before it expires.
 //
 // Governance retentions are copied in full, because the operator can bypass them.
 const (
 	lockStep    = 360 * 24 * 60 * 60 // seconds
-	renewalLead = lockStep / 2       // how long the remote tier stays locked at least, if this server is lost
+	renewalLead = lockStep / 2       // minimum time that remote data stays locked if this server is lost
 )
 
 func renewalKey(due int64, work []byte) []byte {

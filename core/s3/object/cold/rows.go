@@ -11,23 +11,24 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The second byte of a key in rows.FamCold. All rows of a tiered copy are in the shard of its version.
+// Row tags, each the second byte of a key in rows.FamCold. All rows of a tiered copy (a version's data in a remote
+// tier) are in the shard of its version.
 const (
 	tagWork    = 'w' // name -> nothing: the tiered copy of the version may be in the wrong tier, or lack its lock
 	tagMove    = 'm' // name -> ID of the tiered copy that is being uploaded
-	tagBody    = 'b' // body -> body
-	tagPiece   = 'p' // body, blob -> piece
-	tagGarbage = 'g' // due, body -> garbage
+	tagBody    = 'b' // copy ID -> record of the copy
+	tagPiece   = 'p' // copy ID, blob ID -> piece
+	tagGarbage = 'g' // due time, copy ID -> garbage
 	tagRenewal = 'r' // due, key of tagWork -> nothing: the tiered copy's lock ends before the version's; see renewal.go
-	tagBodies  = 'n' // target -> counter
-	tagBytes   = 's' // target -> counter
+	tagBodies  = 'n' // target -> number of tiered copies
+	tagBytes   = 's' // target -> total bytes
 )
 
 // body is the record of a version's tiered data, from before its first upload until after its last deletion.
 type body struct {
 	Target  string
 	Bytes   int64
-	Born    int64 // the epoch; see pins.go
+	Born    int64 // backup epoch in which the copy was created; see pins.go
 	Lock    Lock  `json:",omitzero"`
 	Locking bool  `json:",omitempty"` // some objects may have an earlier lock
 }
@@ -63,7 +64,7 @@ func span(prefix []byte) kv.ScanOptions {
 	return kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)}
 }
 
-// count adds the tiered copy n times to the counters of its store.
+// count adjusts the remote tier's object and byte counters for a copy that is added (n is 1) or deleted (n is -1).
 func (b *body) count(batch *kv.Batch, n int64) {
 	batch.Add(rowKey(tagBodies, []byte(b.Target)), n)
 	batch.Add(rowKey(tagBytes, []byte(b.Target)), n*b.Bytes)

@@ -17,7 +17,7 @@ type store struct {
 	Target  string
 	Prefix  string // prefix of all its keys; random, so that servers can share a bucket
 	Sealed  []byte // the secret from which the keys of its objects are derived
-	Marker  Object // tells the bucket from any other
+	Marker  Object // marker object that identifies the bucket
 	Locks   bool
 	Classes []string
 }
@@ -104,7 +104,8 @@ func (s *settings) unmap(class string) {
 	}
 }
 
-// destination returns the target where a tiered copy belongs that is now at current. "" stands for the devices.
+// destination returns the target that should hold v's data, which is now in the target current. In both, "" means local
+// storage. A locked version goes only to a tier that supports Object Lock.
 func (s *settings) destination(v *Version, current string) string {
 	for _, st := range []*store{s.ofClass(v.Class), s.ofTarget(current)} {
 		if st != nil && len(st.Classes) > 0 && (st.Locks || v.Lock == Lock{}) {

@@ -13,9 +13,9 @@ import (
 // Status describes the remote tiers.
 type Status struct {
 	Stores    []StoreStatus `json:"stores"`
-	Busy      bool          `json:"busy"`      // versions wait for a move or for their lock
-	Suspended bool          `json:"suspended"` // see Suspend
-	Backups   []string      `json:"backups"`   // the places for whose backups deleted tiered copies are kept
+	Busy      bool          `json:"busy"`      // some versions are waiting for a move or a lock update
+	Suspended bool          `json:"suspended"` // the tiers are read-only after a restore; see Suspend
+	Backups   []string      `json:"backups"`   // backup destinations for which deleted tiered data is retained
 }
 
 // StoreStatus describes a remote tier. The counts include data that is being uploaded or is pending deletion.

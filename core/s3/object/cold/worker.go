@@ -21,7 +21,7 @@ import (
 
 const (
 	bucketsAtOnce = 4
-	rowsAtOnce    = 8 // per bucket or shard
+	rowsAtOnce    = 8 // rows processed concurrently per bucket or shard
 	rowsPerPage   = 64
 )
 
@@ -130,7 +130,7 @@ func (s *Service) nextPage(ctx context.Context, shard kv.Shard, rest *kv.ScanOpt
 	return page, err
 }
 
-// walk calls visit for the rows of a queue, with settings that are newer than the row, and returns the first error.
+// walk calls visit for the rows of a queue, passing settings that were read after the row, and returns the first error.
 // After many failures it stops, and the next walk continues there. So a tier that is down gets few requests, and rows
 // that keep failing block no others. It also stops at the account's rate limit.
 func (s *Service) walk(
@@ -138,7 +138,8 @@ func (s *Service) walk(
 ) (first error) {
 	queue := fmt.Sprint(shard, rest.Lower)
 	if at, ok := s.cursors.LoadAndDelete(queue); ok {
-		rest.Lower, first = at.(cursor).next, at.(cursor).failure // the rows before are still to do
+		// Keep the earlier failure, because its rows are still queued.
+		rest.Lower, first = at.(cursor).next, at.(cursor).failure
 	}
 	var failures atomic.Int64
 	for rest.Lower != nil && bytes.Compare(rest.Lower, rest.Upper) < 0 {

@@ -46,17 +46,17 @@ type Collector struct {
 	orphans orphanCandidates
 }
 
-// New returns a Collector. grace is how long blobs stay after their version has ended.
+// New returns a Collector. grace is how long blobs are kept after their version is deleted.
 func New(store kv.Store, shards *rows.ShardMap, leases *bloblease.Table, grace time.Duration) *Collector {
 	return &Collector{store: store, shards: shards, leases: leases, grace: grace}
 }
 
 // Due returns at most max collector entries that are due at now and that no request is reading, from the shards that
 // are assigned to this node. The entries of a shard are returned oldest first. now must derive from time.Now: only its
-// distance from the current counts.
+// offset from the current time matters.
 func (c *Collector) Due(ctx context.Context, now time.Time, max int) ([]repair.Entry, error) {
 	clock := kv.TimeOf(c.store)
-	if time.Since(clock.Corrected) < c.grace { // the step may have ended grace periods and leases early
+	if time.Since(clock.Corrected) < c.grace { // a clock correction may have expired grace periods and leases early
 		return nil, nil
 	}
 	now = clock.Steady.Add(time.Until(now))

@@ -184,7 +184,7 @@ func hasRef(refs []blobref.Ref, ref blobref.Ref) bool {
 
 // orphanCandidates remembers blobs that nothing referred to when they were checked. Such a blob may belong to a version
 // that was replaced a moment ago, and that a request is about to read. So it is an orphan only if nothing refers to it
-// after the grace period, either. Until then the garbage collection entry of a replaced version has removed its blobs.
+// after the grace period, either. By then the garbage collection entry of a replaced version has removed its blobs.
 type orphanCandidates struct {
 	mu    sync.Mutex
 	since map[blobref.ID]time.Time
@@ -198,7 +198,8 @@ const maxOrphanCandidates = 1 << 17
 // were deleted by others, or are in use. The time is longer than the interval between two searches for orphans.
 const staleCandidates = 48 * time.Hour
 
-// confirmed reports whether a blob that nothing refers to now was already found so a grace period before asOf.
+// confirmed records a blob as unreferenced, and reports whether it was first recorded at least a grace period before
+// asOf.
 func (s *orphanCandidates) confirmed(id blobref.ID, now, asOf time.Time, grace time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

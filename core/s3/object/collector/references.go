@@ -37,6 +37,7 @@ func References(ctx context.Context, view kv.View, fn func(Reference) error) err
 	return nil
 }
 
+// references walks a snapshot of an index shard and calls fn for each blob reference.
 type references struct {
 	ctx   context.Context
 	view  kv.View

@@ -12,9 +12,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
-// The entry of a version with shared object data is first offered without blobs, and Done decrements the reference
-// count. The entry of the last holder stays, and is offered again with the blobs. So blobs are deleted only after a
-// commit has made sure that no copy can refer to them any more.
+// Object copies share reference-counted blobs; each version that uses them is a holder. Due first returns a deleted
+// holder's garbage collection entry without blobs, and Done decrements the count. The last holder's entry is kept, and
+// Due returns it again with the blobs. So blobs are deleted only after a commit has made sure that no copy can refer to
+// them.
 
 // lostHolders is the reference count assumed for shared data whose counter was lost to corruption, so that its blobs
 // are kept.
@@ -30,7 +31,7 @@ func holdersOf(view kv.View, body rows.SharedBody) (int64, error) {
 	return rows.DecodeHolders(v.Data)
 }
 
-// sharedBlobs returns no blobs for object data that does not exist.
+// sharedBlobs returns the blobs of shared object data, or nil if the data does not exist.
 func sharedBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
 	v, err := view.Get(body.BlobsKey())
 	if errors.Is(err, kv.ErrNotFound) {
@@ -49,9 +50,10 @@ func unheldBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
 	return sharedBlobs(view, body)
 }
 
-// releaseHolders is Done for the first n of some entries of the kind rows.GarbageShared, in one commit.
+// releaseHolders implements Done for rows.GarbageShared entries. It processes as many as fit in one commit, and returns
+// their number.
 func (c *Collector) releaseHolders(ctx context.Context, shard kv.Shard, entries []repair.Entry) (n int, err error) {
-	const maxBytes = 12 << 10 // a full store accepts a batch of this size
+	const maxBytes = 12 << 10 // small enough to commit on a full disk
 	var b kv.Batch
 	ctx = kv.WithReserve(ctx, kv.ReserveAll)
 	released := make(map[rows.SharedBody]int64)
@@ -71,7 +73,7 @@ func (c *Collector) releaseHolders(ctx context.Context, shard kv.Shard, entries 
 		body.IfHoldersRemain(&b, 1)
 	}
 	if _, err = c.store.Commit(ctx, shard, &b); errors.Is(err, kv.ErrConditionFailed) {
-		err = nil // a copy or another collector came in between, and the entries are offered again
+		err = nil // lost a race with a copy or another node; Due returns the entries again
 	}
 	return n, err
 }

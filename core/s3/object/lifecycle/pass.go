@@ -53,7 +53,7 @@ type pass struct {
 // that the clock is untrusted.
 var errSuperseded = errors.New("lifecycle: the rules changed")
 
-// errYielded means that the pass has saved its progress, and must pass the gate again.
+// errYielded means that the pass has saved its progress, and must be rescheduled by the controller.
 var errYielded = errors.New("lifecycle: the pass yields to other work")
 
 // run continues the pass from state. Unless the pass is forced, it yields after saveEvery or at the rate limit.

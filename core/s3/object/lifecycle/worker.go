@@ -62,7 +62,8 @@ func (w *Worker) Run(ctx context.Context) {
 	}).Run(ctx)
 }
 
-// bucketKey includes the ID, because another account may take the name of a deleted bucket whose key still waits.
+// bucketKey is a bucket's key in the work queue. It includes the ID, because another account may reuse the name of a
+// deleted bucket that is still queued.
 type bucketKey struct {
 	name string
 	id   rows.BucketID
@@ -108,8 +109,8 @@ func (w *Worker) reconcile(ctx context.Context, k bucketKey) (controller.Result,
 	}
 }
 
-// RunOnce makes a pass over every bucket with rules now, even if the bucket has had its pass today. It is the
-// operator's request, and does not pass the gate. A bucket that fails does not keep the others from their pass.
+// RunOnce makes a pass over every bucket with rules now, even if the bucket has had its pass today. It runs at the
+// operator's request, and bypasses per-account rate limiting. A failure in one bucket does not stop the others.
 func (w *Worker) RunOnce(ctx context.Context) (total Result, _ error) {
 	all, failures := w.buckets(ctx, func(*rows.Lifecycle) bool { return true })
 	for _, k := range all {
@@ -175,7 +176,7 @@ func (w *Worker) due(state *rows.Lifecycle, now time.Time) bool {
 	return interrupted(state) || w.cfg.Day < bucketconfig.CalendarDay || !sameDay
 }
 
-// buckets returns the buckets with rules whose progress is wanted.
+// buckets returns the buckets with lifecycle rules whose stored progress satisfies wanted.
 func (w *Worker) buckets(ctx context.Context, wanted func(*rows.Lifecycle) bool) (found []bucketKey, _ error) {
 	view, err := w.cfg.Store.View(ctx, kv.Control)
 	if err != nil {

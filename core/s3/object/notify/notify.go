@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	maxAge         = 24 * time.Hour   // at which a notification is discarded
+	maxAge         = 24 * time.Hour   // age at which an undeliverable notification is discarded
 	publishTimeout = 30 * time.Second // publish timeout of one attempt
 	// minFailures is how many attempts in a row must have failed before anything expires. With the outbox's backoff,
 	// they take about ten minutes.
@@ -74,8 +74,8 @@ type Sender struct {
 }
 
 // outage is a series of failed attempts for a target. Age alone must not expire a notification, which may have waited
-// for its account's rate limit or in quarantine. Nor can each get its own attempts: a target that hangs would then
-// collect notifications faster than they expire.
+// for its account's rate limit or in quarantine. Failures are not counted per notification either: a target that hangs
+// would then accumulate notifications faster than they expire.
 type outage struct {
 	failures int
 	last     kv.Time

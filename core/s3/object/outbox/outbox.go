@@ -73,7 +73,7 @@ func (o *Outbox) Enqueue(batch *kv.Batch, q Queue, r *rows.Outbox) bool {
 	return true
 }
 
-// NextID returns an ID that is younger than after and than every earlier result, even if the clock stands still or is
+// NextID returns an ID that is greater than both after and every earlier result, even if the clock stands still or is
 // set back. The IDs order the entries of a queue and the events of a key.
 func (o *Outbox) NextID(after rows.VersionID) rows.VersionID {
 	o.mu.Lock()

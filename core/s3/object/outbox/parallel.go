@@ -25,7 +25,8 @@ const (
 // versions' metadata. A reservation from the account's budget would not work, because a pass may never end.
 const accountKeys, minKeys = 1024, 4
 
-// pass is one turn of a queue whose keys are delivered in parallel. Its memory does not depend on the queue's length.
+// pass is one delivery run over a queue whose keys are delivered in parallel. Its memory does not depend on the queue's
+// length.
 type pass struct {
 	worker      *Worker
 	queue       shardQueue
@@ -34,7 +35,7 @@ type pass struct {
 	ready    [][]Entry       // each element has entries of one key, in order
 	busy     map[string]bool // keys that are being delivered
 	failed   map[string]bool
-	started  int // entries
+	started  int // number of entries started
 	streak   int
 	nextRead time.Time
 	progress bool
@@ -47,7 +48,8 @@ type keyResult struct {
 	err error
 }
 
-// deliverByKey processes a queue until only entries remain that have failed or wait for those.
+// deliverByKey processes a queue with object keys in parallel, until every remaining entry has failed or is blocked
+// behind a failed one.
 func (w *Worker) deliverByKey(ctx context.Context, q shardQueue) (progress bool, err error) {
 	p := pass{worker: w, queue: q, busy: map[string]bool{}, failed: map[string]bool{}}
 	counter, _ := w.busyKeys.LoadOrStore(controller.AccountOf(ctx), new(atomic.Int64))

@@ -17,7 +17,7 @@ func (q Queue) FailureKey(key string, id rows.VersionID) []byte {
 	return keys.AppendBytesFixed(keys.AppendString(q.prefix(rows.FamFailure), key), id[:])
 }
 
-// Survey reads the queues of replicas in the given shards.
+// Survey describes a scan of the pending and failed entries in the replication queues of some shards.
 type Survey struct {
 	Shards  []kv.Shard
 	Bucket  *rows.BucketID // nil for all buckets
@@ -28,7 +28,7 @@ type Survey struct {
 // function runs under the rules of kv.Read, and returns false to stop.
 type Visitor func(q Queue, failed bool) (func(*Entry) bool, error)
 
-// Survey executes s.
+// Survey passes the entries that s selects to s.Visitor.
 func (o *Outbox) Survey(ctx context.Context, s Survey) error {
 	for _, family := range [...]byte{rows.FamOutbox, rows.FamFailure} {
 		bounds := kv.ScanOptions{Lower: []byte{family}, Upper: []byte{family + 1}}

@@ -126,7 +126,8 @@ func (w *Worker) Run(ctx context.Context) {
 	queues.Run(ctx)
 }
 
-// account is called when a queue arrives at the gate. While the gate holds a queue back, its age is no server's fault.
+// account returns the account that owns a queue, for the controller's per-account rate limiting. It also clears the
+// queue's reported age, because time spent throttled does not indicate a server problem.
 func (w *Worker) account(ctx context.Context, q shardQueue) (string, error) {
 	w.cfg.Controllers.NoteQueue(q.job(), q, time.Time{})
 	return w.cfg.Owner(ctx, q.Bucket)
@@ -205,7 +206,8 @@ func (w *Worker) assign(ctx context.Context, shards []kv.Shard) {
 // shard goes to another node.
 func (w *Worker) reconcile(ctx context.Context, q shardQueue) (result controller.Result, err error) {
 	defer func() {
-		// The age does not matter if the queue is empty, another node's, throttled, or its owner's concern.
+		// Stop reporting the queue's age if the queue is empty, belongs to another node, is throttled, or has failed
+		// for a reason that only its owner can fix.
 		if (result.AgainAfter == 0 || controller.Throttled(ctx)) && !errs.OfServer(err) {
 			w.cfg.Controllers.NoteQueue(q.job(), q, time.Time{})
 		}
@@ -284,7 +286,7 @@ func (w *Worker) deliverBatch(ctx context.Context, q shardQueue) (int, error) {
 	return len(done.Ops), err
 }
 
-// deliver returns nil if the entry is to be deleted.
+// deliver passes an entry to its handler. It returns nil if the entry is done or obsolete, and can be deleted.
 func (w *Worker) deliver(ctx context.Context, e *Entry) error {
 	handler := w.cfg.Handlers[e.Kind]
 	if handler == nil {

@@ -30,7 +30,7 @@ func flowOf(b *Bucket, e *outbox.Entry) Flow {
 type Backlog struct {
 	Flow
 	Counts
-	Delay   string `json:"delay,omitempty"`   // why entries wait, if this node sends them and has failed
+	Delay   string `json:"delay,omitempty"`   // last delivery error, if this node is the sender
 	Refusal string `json:"refusal,omitempty"` // why one of the versions has failed
 }
 
@@ -39,8 +39,8 @@ type Counts struct {
 	Pending      int64   `json:"pending"` // versions, changes and annotations that wait
 	PendingBytes int64   `json:"pendingBytes"`
 	AgeSeconds   float64 `json:"ageSeconds"`        // age of the oldest of them
-	Failed       int64   `json:"failed"`            // versions that wait for Sync
-	Partial      bool    `json:"partial,omitempty"` // there was no time to count all
+	Failed       int64   `json:"failed"`            // failed versions, which wait for Worker.Sync
+	Partial      bool    `json:"partial,omitempty"` // counting timed out, so these are lower bounds
 }
 
 // Sum adds up backlogs.

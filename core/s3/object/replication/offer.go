@@ -22,7 +22,8 @@ const (
 	StepRemoveMarker Step = "remove-marker" // remove the delete marker, if it exists
 )
 
-// Offer is a version that a source presents to a bucket of this store or of the paired region.
+// Offer is a replication request for one object version. The source sends it to a destination bucket in this region or
+// the paired region.
 type Offer struct {
 	Step   Step
 	Source string // name of the source's bucket
@@ -31,7 +32,7 @@ type Offer struct {
 	Key    string
 	Record Record
 	Parts  []Part `json:",omitempty"`
-	KMSKey string `json:",omitempty"` // for a version that is encrypted with a key of KMS
+	KMSKey string `json:",omitempty"` // KMS key for the replica of an SSE-KMS version
 
 	FromReplica bool `json:",omitempty"` // the source's version is a replica itself
 	WithTags    bool `json:",omitempty"`
@@ -83,7 +84,8 @@ type Receipt struct {
 // not be UTF-8.
 type Record struct{ rows.Version }
 
-// RecordOf omits everything that is valid only in v's own region: where the object data is, its key and its owner.
+// RecordOf returns the replicated part of v. It omits everything that is valid only in v's own region: where the object
+// data is, its data key and its owner.
 func RecordOf(v *rows.Version) Record {
 	d := &v.Detail
 	r := Record{rows.Version{

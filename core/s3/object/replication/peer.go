@@ -17,13 +17,15 @@ import (
 type Peer interface {
 	// PeerOf returns the name of the region that shares an account, or "".
 	PeerOf(ctx context.Context, account string) (string, error)
-	// Guarded reports whether no protection of the account's data may be lifted now.
+	// Guarded reports whether removing protections from the account's data, such as legal holds, is currently
+	// forbidden.
 	Guarded(ctx context.Context, account string) (bool, error)
 	// Send calls Worker.Receive in the paired region. body may be nil.
 	Send(ctx context.Context, account string, o *Offer, body io.Reader) (*Receipt, error)
 }
 
-// roleNotAllowed is the reason of a denial that no policy demands. The role may just not have followed yet.
+// roleNotAllowed is the error reason for an implicit deny. The role may just not have been replicated to this region
+// yet.
 const roleNotAllowed errs.Reason = "ReplicationRoleNotAllowed"
 
 // Receive handles a replication offer from the paired region for a shared account. The offer is untrusted: the bucket
@@ -93,7 +95,7 @@ func (t *transfer) sendToPeer(ctx context.Context, body io.Reader) (*Receipt, er
 	case err == nil && !slices.Contains([]State{Equal, Missing, Different}, r.State):
 		return nil, errors.New("replication: the paired region has responded with an unknown state")
 	case errs.ReasonOf(err) == roleNotAllowed && t.allowAtDestination(ctx, t.offer.action()) == nil:
-		// The policies here allow it, and will follow.
+		// This region's policies allow the request and will be replicated, so treat the denial as transient.
 	case err == nil, isPermanent(err), errs.OfServer(err), errs.KindOf(err) == errs.Conflict, ctx.Err() != nil:
 		return r, err
 	}

@@ -104,8 +104,9 @@ func allowEach(ctx context.Context, who []iam.Principal, b *Bucket, q Access) er
 	return nil
 }
 
-// authorize finds the principals and the destination, and describes the version. It returns an error if the principals
-// may not replicate the version. The paired region checks the permissions for its buckets itself.
+// authorize resolves the principals and the destination, and builds the replication request (t.offer). It returns an
+// error if the principals may not replicate the version. The paired region checks the permissions for its buckets
+// itself.
 func (t *transfer) authorize(ctx context.Context) (err error) {
 	if t.who, err = t.principals(ctx, t.from, t.from.Config); err != nil {
 		return err
@@ -134,7 +135,7 @@ func (t *transfer) authorizeRead(ctx context.Context) error {
 	if err := t.mayReadReplicated(ctx, t.who, t.from, t.version); err != nil {
 		return err
 	}
-	if t.rule.Peer && t.version.Lock != (Lock{}) { // rules for other destinations have never needed these
+	if t.rule.Peer && t.version.Lock != (Lock{}) { // only replication to the paired region requires these permissions
 		if err := cmp.Or(t.allowAtSource(ctx, actGetRetention), t.allowAtSource(ctx, actGetLegalHold)); err != nil {
 			return err
 		}
@@ -164,9 +165,9 @@ func (t *transfer) allowAtSource(ctx context.Context, action string) error {
 	return allowEach(ctx, t.who, t.from, Access{Action: action, Key: t.version.Key, Version: t.version.ID.String()})
 }
 
-// allowAtDestination checks that all principals may do action to the key at the destination. For policies, a
-// destination in another store is a bucket with its name that the source's account owns. So a principal that may not
-// write there cannot replace replicas of other buckets.
+// allowAtDestination checks that all principals may do action to the key at the destination. For policies, an external
+// target counts as a bucket of the same name in the source's account. So a principal that may not write there cannot
+// replace replicas of other buckets.
 func (t *transfer) allowAtDestination(ctx context.Context, action string) error {
 	if t.to != nil {
 		return allowEach(ctx, t.who, t.to, Access{Action: action, Key: t.version.Key, Offer: &t.offer})
@@ -181,14 +182,14 @@ func (t *transfer) allowAtDestination(ctx context.Context, action string) error 
 	return nil
 }
 
-// authorizeAnnotation must be called after authorize. The permissions for an object include its annotations, unless a
-// policy denies them. Source: S3 User Guide, "Replicating annotations".
+// authorizeAnnotation checks that an annotation may be replicated. It must be called after authorize. The permissions
+// for an object include its annotations, unless a policy denies them. Source: S3 User Guide, "Replicating annotations".
 func (t *transfer) authorizeAnnotation(ctx context.Context) error {
 	return cmp.Or(unlessImplicit(t.allowAtSource(ctx, actReadReplicatedAnnotation)),
 		unlessImplicit(t.allowAtDestination(ctx, actReplicateAnnotation)))
 }
 
-// unlessImplicit returns nil for a denial that no policy demands.
+// unlessImplicit turns an implicit deny into nil, and returns any other decision unchanged.
 func unlessImplicit(decision error) error {
 	if errs.KindOf(decision) == errs.Denied && !iam.ExplicitlyDenied(decision) {
 		return nil
@@ -197,7 +198,7 @@ func unlessImplicit(decision error) error {
 }
 
 // mayReadReplicated checks that a version may be read to replicate it. Permission to read the object is enough, unless
-// it is encrypted with a key of KMS.
+// it is encrypted with a KMS key.
 func (w *Worker) mayReadReplicated(ctx context.Context, who []iam.Principal, b *Bucket, v *Version) error {
 	q := Access{Action: ActionReadVersion, Key: v.Key, Version: v.ID.String()}
 	err := allowEach(ctx, who, b, q)
@@ -211,7 +212,7 @@ func (w *Worker) mayReadReplicated(ctx context.Context, who []iam.Principal, b *
 	return err
 }
 
-// locate returns the destination of a rule: a bucket of this store, or nil for a target in another store.
+// locate returns the destination of a rule: a local bucket, or nil for an external target.
 //
 // A rule stores what its destination was when it was put. So if a target or a bucket is deleted, the rule does not
 // apply to a new bucket of another account with that name. Old rules did not store this. They apply to a target with
@@ -255,7 +256,7 @@ func (w *Worker) hasTarget(ctx context.Context, b *Bucket, name string) (bool, e
 	return w.cfg.Remote.Knows(ctx, RemoteBucket{name, b.Owner.AccountID})
 }
 
-// replicaWriter returns the principal whose permission for a key is used to encrypt a replica. That is the principal
+// replicaWriter returns the principal whose KMS key permissions are used to encrypt a replica. That is the principal
 // that replicates, if the rule names the key (named), or if both buckets have the same owner. Otherwise the
 // destination's owner determines the encryption, and it is the root user of that account.
 func replicaWriter(who []iam.Principal, b, to *Bucket, named bool) iam.Principal {

@@ -32,14 +32,14 @@ type Replicator interface {
 	DeleteReplica(ctx context.Context, to RemoteBucket, key string) error
 }
 
-// RemoteBucket is the part of a bucket in another store that belongs to one account. No account can see or change the
-// replicas of another one there.
+// RemoteBucket is the part of an external bucket that belongs to one account. No account can see or change the replicas
+// of another one there.
 type RemoteBucket struct {
 	Name    string // as configured by the operator
 	Account string // account whose objects are replicated
 }
 
-// Replica is an object to be stored in another store.
+// Replica is an object to be stored on an external S3 server.
 type Replica struct {
 	Key          string
 	Body         io.ReadCloser
@@ -51,24 +51,24 @@ type Replica struct {
 	Encryption   Encryption
 	Lock         Lock
 	MD5          []byte // set unless the object is multipart
-	Parts        []Part // nil if the original was put at once
+	Parts        []Part // nil unless the original is a multipart object
 }
 
 // Encryption is the encryption that a replica needs. With the zero value, the destination decides.
 type Encryption struct {
-	KMS       bool   // the original is encrypted with a key of KMS
-	DualLayer bool   // and in two layers (DSSE-KMS)
-	KeyID     string // key ID of the key for the replica
+	KMS       bool   // the original is encrypted with a KMS key
+	DualLayer bool   // the original uses DSSE-KMS
+	KeyID     string // KMS key for the replica
 }
 
-// RemoteVersion identifies a version in another store.
+// RemoteVersion identifies a version on an external S3 server.
 type RemoteVersion struct {
 	RemoteBucket
 	Key string
 	ID  string // "" is the current version
 }
 
-// RemoteState describes a version in another store.
+// RemoteState describes a version on an external S3 server.
 type RemoteState struct {
 	ID, ETag string
 	Marker   bool

@@ -65,7 +65,7 @@ func (w *Worker) Sync(ctx context.Context, b *Bucket, from Position, o SyncOptio
 	if err != nil {
 		return nil, err
 	}
-	var histories [][]comparison // each of one key at one destination, newest first
+	var histories [][]comparison // one history per key and destination, newest version first
 	for _, versions := range byKey {
 		for _, destination := range destinations {
 			histories = append(histories, selected(b, destination, versions))
@@ -200,11 +200,11 @@ func (p *SyncPage) count(history []comparison, from Position, send bool) {
 	}
 }
 
-// toResend returns the versions of a key that are to be enqueued, in order. An equal version is among them if its
-// status does not say so yet.
+// toResend returns the versions of a key that are to be enqueued, in order. A version that the destination already has
+// is included if its replication status does not reflect that yet.
 //
-// A target makes every upload its current version. So it gets the oldest version first, and the newest one last, even
-// if it has that already. Other destinations get the newest first, and so never show an outdated one.
+// An external target makes every upload its current version. So it gets the oldest version first, and the newest one
+// last, even if it has that already. Other destinations get the newest first, and so never show an outdated one.
 func toResend(history []comparison) (due []comparison) {
 	history = slices.DeleteFunc(history, func(c comparison) bool { return c.State == Excluded })
 	if len(history) == 0 || (history[0].State == Refused || history[0].State == Conflict) &&

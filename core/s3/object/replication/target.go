@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 )
 
-// A target gives a replica a version ID and a time of its own. The original records that ID, so that later changes and
-// comparisons find the right version.
+// An external S3 target assigns each replica its own version ID and modification time. The original records that ID, so
+// that later changes and comparisons find the right version.
 
 func (t *transfer) target() RemoteBucket {
 	return RemoteBucket{t.rule.Destination(), t.from.Owner.AccountID}
@@ -55,7 +55,8 @@ func (t *transfer) putToTarget(ctx context.Context) (string, error) {
 	return cmp.Or(id, rows.NullVersion), body.end(err)
 }
 
-// computeMD5 reads an object whose ETag is no MD5. A bucket with Object Lock wants the MD5 before the object.
+// computeMD5 reads the object an extra time to fill in the MD5s in r, for objects whose ETag is not an MD5. A bucket
+// with Object Lock requires Content-MD5 ahead of the data.
 func (t *transfer) computeMD5(ctx context.Context, r *Replica) error {
 	again, err := t.cfg.Objects.Open(ctx, &t.who[0], t.from, t.version)
 	if err != nil {
@@ -76,6 +77,7 @@ func (t *transfer) computeMD5(ctx context.Context, r *Replica) error {
 	return err
 }
 
+// updateAtTarget applies the version's lock and tags to the replica with the given version ID.
 func (t *transfer) updateAtTarget(ctx context.Context, id string) error {
 	v := t.version
 	at, found := t.atTarget(id)
@@ -113,7 +115,7 @@ func (t *transfer) compareAtTarget(ctx context.Context) (State, string, error) {
 		return Unknown, "", nil
 	case have == nil, !found && (unsent || v.failedAt(at.Name)):
 		return Missing, "", nil
-	case !found, id == "" && !unsent && v.Replica && v.KMS && have.Size == v.Size: // such ETags always differ
+	case !found, id == "" && !unsent && v.Replica && v.KMS && have.Size == v.Size: // SSE-KMS ETags always differ
 		return Unknown, "", nil
 	case v.Marker, have.Marker, have.Size != v.Size, id == "" && (unsent || v.Replica) && have.ETag != v.Stored.ETag():
 		return Missing, "", nil

@@ -23,14 +23,14 @@ type transfer struct {
 
 	// Set by authorize.
 	who   []iam.Principal // see principals
-	to    *Bucket         // nil unless the destination is in this store
+	to    *Bucket         // nil unless the destination is a local bucket
 	offer Offer
 }
 
-// toTarget reports whether the destination is one of the operator's targets.
+// toTarget reports whether the destination is an external S3 server that the operator has configured.
 func (t *transfer) toTarget() bool { return t.to == nil && !t.rule.Peer }
 
-// describe sets t.offer, with all that the rule can carry.
+// describe builds t.offer, the replication request for the version, with every attribute that the rule can replicate.
 func (t *transfer) describe() (err error) {
 	v := t.version
 	t.offer = Offer{
@@ -54,7 +54,7 @@ func (t *transfer) deliver(ctx context.Context, e *outbox.Entry) (string, error)
 		return e.VersionID, t.updateAtTarget(ctx, cmp.Or(e.VersionID, t.targetVersion()))
 	case t.toTarget():
 		return t.putToTarget(ctx)
-	case event == EventChanged && v.Replica: // a change must not carry a replica on to a third bucket
+	case event == EventChanged && v.Replica: // a metadata change must not copy a replica to a third bucket
 		r, err := t.send(ctx, StepUpdate, nil)
 		if err == nil && r.State == Missing && v.failedAt(e.Receiver) {
 			err = errLacksVersion()
@@ -116,8 +116,8 @@ func (t *transfer) annotate(ctx context.Context, name string) error {
 	return body.end(err)
 }
 
-// sourceBody is a body that is being sent. An HTTP client may keep reading after its call has returned, and reports a
-// damaged body like a broken connection.
+// sourceBody wraps object data that is being sent, to synchronize reads with closing and to remember read errors. An
+// HTTP client may keep reading after its call has returned, and reports corrupt source data like a broken connection.
 type sourceBody struct {
 	mu   lock.Mutex
 	body io.ReadCloser
@@ -133,7 +133,8 @@ func (s *sourceBody) Read(p []byte) (n int, _ error) {
 	return n, s.err
 }
 
-// end closes the body. It returns the error of the call that has read the body, or its cause in the body.
+// end closes the body and returns err, the result of sending it. If sending failed and so did reading the source, end
+// returns the read error instead.
 func (s *sourceBody) end(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

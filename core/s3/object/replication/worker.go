@@ -124,7 +124,7 @@ func isPermanent(err error) bool {
 	return errors.Is(err, ErrRefused)
 }
 
-// reasonText describes a failure for the owner of a bucket, without the addresses that errors of the network have.
+// reasonText describes a failure for the owner of a bucket, without the addresses in network errors.
 func reasonText(err error) string {
 	if e, ok := errors.AsType[*errs.E](err); ok {
 		return errs.Clip(cmp.Or(e.Msg, e.Kind.String()))
@@ -138,7 +138,7 @@ func reasonText(err error) string {
 // largeBody is the size above which an object is limited by bandwidth rather than by round trips.
 const largeBody = 1 << 20
 
-// route is a class of transfers that share slots. A destination that hangs holds only its own slots.
+// route is a class of transfers that share concurrency slots. A destination that hangs holds only its own slots.
 type route struct {
 	peer, large bool
 	target      string

@@ -43,11 +43,13 @@ func (r *Version) AnnotationSpan(b BucketID, key string) (lower, upper []byte) {
 	return lower, keys.PrefixEnd(lower)
 }
 
+// AnnotationRow returns the row key of the named annotation's record.
 func (r *Version) AnnotationRow(b BucketID, key, name string) []byte {
 	lower, _ := r.AnnotationSpan(b, key)
 	return append(append(lower, annotationRecord), name...)
 }
 
+// PayloadRow returns the key of the row that holds an annotation's payload or lists its blobs.
 func (r *Version) PayloadRow(b BucketID, key string, id VersionID) []byte {
 	set := r.AnnotationSet()
 	return PayloadKey(b, cmp.Or(set.Key, key), set.VersionID(), id)

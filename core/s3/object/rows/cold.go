@@ -1,9 +1,9 @@
 package rows
 
-// FamCold is the family of the rows that package cold keeps in the index shards.
+// FamCold is the key family of the storage tiering rows, which package cold keeps in the index shards.
 const FamCold = 'T'
 
-// Placement is the part of a record that decides where its data belongs.
+// Placement is the part of a version record that determines its storage tier.
 type Placement struct {
 	ID      VersionID
 	Class   uint8

@@ -6,15 +6,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// The kinds of collector entries.
+// The kinds of garbage collection entries.
 const (
 	GarbageRefs     = 1 // a list of blobs
-	GarbageManifest = 2 // a manifest in a B row, which is kept until its blobs are deleted
+	GarbageManifest = 2 // a manifest in FamBody rows, which is kept until its blobs are deleted
 	GarbageShared   = 3 // a holder of a SharedBody; Key is empty unless the version had a manifest
 	GarbageChunks   = 4 // only the rows of a manifest, whose blobs were in a remote tier
 )
 
-// Garbage is a collector entry: blobs that no record refers to any more.
+// Garbage is a garbage collection entry: blobs that no record refers to any more.
 type Garbage struct {
 	Kind   byte
 	Refs   []blobref.Ref

@@ -5,13 +5,13 @@ import "encoding/binary"
 // Import is the metadata that a version retains from the source of a migration.
 type Import struct {
 	ID   string // the version ID that clients see; "" for the null version
-	ETag string // "" if the ETag follows from the record
+	ETag string // "" if the ETag can be computed from the record
 	Stamp
 }
 
 // Stamp lets the next run of a migration tell whether a version has changed. The migration computes the hashes.
 type Stamp struct {
-	Source   uint64 `json:"source,omitzero"`   // hash of the source's identity; 0 for a version of a client
+	Source   uint64 `json:"source,omitzero"`   // hash of the source's identity; 0 if the version was not imported
 	Content  uint64 `json:"content,omitzero"`  // hash of what identifies the object data
 	Metadata uint64 `json:"metadata,omitzero"` // hash of the headers, the tags and the lock
 	Verified bool   `json:"verified,omitzero"` // the object data has matched a checksum of the source

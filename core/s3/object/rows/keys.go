@@ -39,8 +39,8 @@ const (
 	CntUploadBytes = 'p' // bytes of their parts
 )
 
-// The control shard rows. It also has rows of other domains, so these have a common prefix. Package quota owns the rows
-// "s3.q".
+// Key prefixes of S3's rows in the control shard. They all begin with "s3.", because other services share that shard.
+// Package quota owns the rows "s3.q".
 const (
 	CtlName       = "s3.n" // name -> Bucket
 	CtlAccount    = "s3.a" // (account, name) -> Bucket, for ListBuckets
@@ -51,7 +51,7 @@ const (
 	CtlShards     = "s3.m" // -> ShardMap
 	CtlSpread     = "s3.w" // -> Spread, once a node was given an external index
 	CtlConfig     = "s3.s" // (name, BucketConfig) -> bucket ID, document
-	CtlConfigList = "s3.o" // (name, NamedKind, ID) -> bucket ID, document
+	CtlConfigList = "s3.o" // (name, ConfigList, ID) -> bucket ID, document
 	CtlLifecycle  = "s3.l" // name -> Lifecycle, if the bucket has lifecycle rules
 )
 
@@ -90,6 +90,7 @@ func ObjectKey(b BucketID, key string) []byte {
 	return append(k, key...)
 }
 
+// KeyPrefix returns the prefix of an object key's rows in a family, with capacity for spare more bytes.
 func KeyPrefix(fam byte, b BucketID, key string, spare int) []byte {
 	k := make([]byte, 0, 9+len(key)+2+spare)
 	k = keys.AppendUint64(keys.AppendByte(k, fam), uint64(b))

@@ -256,7 +256,7 @@ func (m *Manifest) OrdinalAfter(number int) int {
 	return m.Starts[i-1].ordinal
 }
 
-// UploadedPart is the stored record of an uploaded part: schema | writing | modified | part.
+// UploadedPart is the stored record of an uploaded part: schema | write ID | modified | part.
 type UploadedPart struct {
 	Part
 	WriteID  VersionID // ID of the write

@@ -36,7 +36,8 @@ type Detail struct {
 	Replication     uint8  `msg:"rs,omitempty"` // a ReplicationStatus
 	ReplicationLeft uint32 `msg:"rl,omitempty"` // number of outbox entries without a result
 
-	RefusedBy      []string          `msg:"rf,omitempty"` // destinations; each has a row of FamFailure
+	// Destinations that refused the version; each has a FamFailure row.
+	RefusedBy      []string          `msg:"rf,omitempty"`
 	TargetVersions map[string]string `msg:"rv,omitempty"` // IDs of the replicas, by the name of their target
 	Expired        bool              `msg:"rx,omitempty"` // a lifecycle rule's delete marker; never replicated
 

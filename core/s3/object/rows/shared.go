@@ -2,8 +2,9 @@ package rows
 
 import "github.com/aureole-cloud/aureole/storage/kv"
 
-// SharedBody is the common prefix of the two rows of object data that several versions may refer to. Like the back
-// references of the object data's blobs, it names the key and the upload or write that the blobs were written for.
+// SharedBody identifies reference-counted object data that a version shares with its copies. It is the key prefix of
+// two rows: the blob list and the reference count. Like the blobs' back references, it names the object key and the
+// upload or write that the blobs were written for.
 //
 // A holder of the object data is a version, or the garbage collection entry of a deleted version. So the blobs outlast
 // the grace period and the readers of every version, and deleting a version need not read or change these rows.

@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// spreadZone is the end of the bucket IDs that are kept for a Spread. No other new bucket gets such an ID, so a
-// range that is found unused stays unused.
+// spreadZone is the upper bound of the bucket IDs that are reserved for a Spread. No other new bucket gets such an ID,
+// so a range that is found unused stays unused.
 const spreadZone = 1 << 56
 
 // Spread is a range of bucket IDs that is divided among all shards of an external index. New buckets get their IDs from

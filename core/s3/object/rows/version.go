@@ -14,14 +14,14 @@ import (
 const (
 	FlagMarker    = 1 << iota // a delete marker
 	FlagNull                  // the null version: written while versioning was off or suspended
-	FlagInline                // the object data is in a B row of its own
-	FlagManifest              // the object data is in blobs that a manifest in the B rows lists
+	FlagInline                // the object data is in a FamBody row of its own
+	FlagManifest              // the object data is in blobs that a manifest in FamBody rows lists
 	FlagMultipart             // created by completing a multipart upload
 	flagOwner                 // the record has an owner, who is not the bucket's
 	flagNullBelow             // a noncurrent null version exists; the record has its version ID
 	FlagEncrypted             // the object data is encrypted; the detail says how
 	FlagInRecord              // the object data is in the record, because it is tiny
-	FlagOverhead              // an annotation that counts for more than its payload
+	FlagOverhead              // an annotation that is charged a fixed overhead on top of its payload
 	flagImported              // the record has an Import
 	flagShared                // the record has a SharedBody
 	flagCold                  // the data is in a remote tier

@@ -1,5 +1,5 @@
-// Package membership tells hosts which Auto Scaling group an instance is in, and what that group intends for the
-// instance, without reading the group. Package autoscaling writes both in the commits that change the group.
+// Package membership tells hosts which Auto Scaling group an instance is in, and its target lifecycle state, without
+// reading the group. Package autoscaling writes both in the commits that change the group.
 package membership
 
 import (

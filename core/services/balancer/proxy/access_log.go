@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// A file ends before its time at maxFile bytes. While MaxFiles await delivery, nothing more is logged.
+// A file is rotated early at maxFile bytes. While MaxFiles await delivery, nothing more is logged.
 const maxFile, MaxFiles = 1 << 20, 64
 
 // LogFile is a finished file of a log.
@@ -38,7 +38,7 @@ type accessLog struct {
 	settings balancer.AccessLog
 	opened   time.Time
 	body     *bytes.Buffer // content of the open file; nil if there is none
-	writer   io.Writer     // to body, and so without errors
+	writer   io.Writer     // writes to body, so it cannot fail
 	files    []*LogFile
 }
 
@@ -70,7 +70,7 @@ func (l *accessLog) write(line string, compress bool) {
 	}
 }
 
-// rotate finishes the open file if its interval is over, or in any case.
+// rotate finishes the open file if its interval is over, or if now is set.
 func (l *accessLog) rotate(now bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -102,7 +102,8 @@ func (l *accessLog) next(delivered uint32) *LogFile {
 	return l.files[0]
 }
 
-// logLine returns the line of an exchange in AWS's format for the load balancer's type, and whether that is compressed.
+// logLine formats the access log entry as AWS does for the load balancer's type, and reports whether the log is
+// gzipped.
 func (x *exchange) logLine() (line string, compress bool) {
 	if x.table.Balancer.Type == balancer.Network {
 		return x.tlsLogLine(), true
@@ -156,7 +157,7 @@ func (x *exchange) logLine() (line string, compress bool) {
 
 func code(status int) string { return either(status == 0, "-", strconv.Itoa(status)) }
 
-// quote returns a field that has no quotation mark and no line break inside.
+// quote truncates and quotes a log field, escaping quotation marks and line breaks.
 func quote(text string) string {
 	quoted := strconv.QuoteToASCII(cmp.Or(text[:min(len(text), 8<<10)], "-"))
 	return `"` + strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `\x22`) + `"`

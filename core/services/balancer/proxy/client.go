@@ -35,7 +35,7 @@ type Client struct {
 	Started func(ctx context.Context, pid int)
 }
 
-// open makes a call and leaves its connection open, if there is not an error.
+// open sends a request to the proxy and reads the response. On success, the caller must close conn.
 func (c Client) open(ctx context.Context, r request) (conn net.Conn, out response, err error) {
 	if err = c.Enter(func() error {
 		conn, err = new(net.Dialer).DialContext(ctx, "unix", controlSocket)
@@ -66,8 +66,8 @@ func (c Client) call(ctx context.Context, r request) (response, error) {
 	return out, err
 }
 
-// Configure puts a Config in effect, and starts a proxy if none runs. A proxy of another executable is replaced without
-// losing a connection; lastCall is called before, to collect what that proxy holds.
+// Configure puts a Config in effect, and starts a proxy if none runs. A proxy that runs a different binary is replaced
+// without losing a connection; lastCall is called first, to collect its metrics and logs.
 func (c Client) Configure(ctx context.Context, cfg *Config, lastCall func()) error {
 	running, err := c.call(ctx, request{Op: opBuild})
 	if err == nil && running.Build != build() {
@@ -129,7 +129,7 @@ func (c Client) start(id string) (pid int, _ error) {
 	return cmd.Process.Pid, nil
 }
 
-// Status returns what the proxy has observed.
+// Status returns the proxy's health check results, and whether log files await delivery.
 func (c Client) Status(ctx context.Context) (Status, error) {
 	out, err := c.call(ctx, request{Op: opStatus})
 	return out.Status, err
@@ -141,7 +141,8 @@ func (c Client) Await(ctx context.Context) error {
 	return err
 }
 
-// Lookup waits a few seconds for a lookup of the proxy, and returns nil if there is none.
+// Lookup long-polls for the proxy's next request to an identity provider. It returns nil if none arrives within a few
+// seconds.
 func (c Client) Lookup(ctx context.Context) (*Lookup, error) {
 	out, err := c.call(ctx, request{Op: opLookup})
 	return out.Lookup, err

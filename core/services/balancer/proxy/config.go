@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// Config is all that a proxy knows.
+// Config is the complete configuration of a proxy.
 type Config struct {
 	Region   string
 	Balancer *balancer.Balancer
@@ -20,7 +20,7 @@ type Config struct {
 	Blocks   []netip.Prefix     // the IPv6 blocks of the VPC
 
 	TrustStores map[string]*balancer.TrustStore // keyed by ID
-	Seed        string                          // the opened Balancer.SealedSeed
+	Seed        string                          // the decrypted Balancer.SealedSeed
 }
 
 // Node is an interface of the load balancer on this host.
@@ -57,7 +57,7 @@ type Result struct {
 	Healthy  bool
 	Failure  Failure
 	Status   int  // the status of HTTP or gRPC, for CodeMismatch
-	Draining bool // the target is within its UnhealthySeconds
+	Draining bool // the target has been unhealthy for less than UnhealthySeconds
 }
 
 // Failure explains why a target is unhealthy, as a reason code of ELBv2.
@@ -117,7 +117,8 @@ func (c *Config) Usable(g *Group, n Node, results map[string]Result) []Member {
 	return either(g.FailOpen.Met(len(healthy), len(all)) || c.Balancer.Type == balancer.Classic, healthy, all)
 }
 
-// preferred returns the members that do not drain and that are in the zones of a node.
+// preferred returns the members that are not draining and are in n's zone, or in any zone with cross-zone load
+// balancing.
 func (c *Config) preferred(g *Group, n Node, results map[string]Result) (all, healthy []Member) {
 	for _, m := range g.Members {
 		if m.DrainUntil.IsZero() && (m.Zone == n.Zone || c.crossesZones(g, n)) {

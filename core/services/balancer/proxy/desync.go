@@ -32,6 +32,7 @@ func (x *exchange) mitigateDesync() bool {
 	return !refused
 }
 
+// resembles reports whether name differs from header only in case, or by underscores in place of hyphens.
 func resembles(name, header string) bool {
 	return len(name) == len(header) && name != header && strings.EqualFold(strings.ReplaceAll(name, "_", "-"), header)
 }

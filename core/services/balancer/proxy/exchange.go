@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// exchange is one request, or one connection to a listener without HTTP.
+// exchange holds the state of one HTTP request, or of one connection to a TCP or TLS listener.
 type exchange struct {
 	proxy        *Proxy
 	table        *table
@@ -27,7 +27,7 @@ type exchange struct {
 	target  *target // nil if there is none
 
 	began, forwarded, responded time.Time
-	handshake                   time.Duration // only without HTTP
+	handshake                   time.Duration // set only for non-HTTP listeners
 	received                    atomic.Int64  // bytes, without headers
 	sent                        int64
 
@@ -40,12 +40,12 @@ type exchange struct {
 	newHost              string      // the host as rewritten by transforms, if any
 	newURL               *url.URL    // likewise
 	identity             http.Header // identity headers of a user who has signed in
-	ambiguous            bool        // neither connection may carry another request
+	ambiguous            bool        // risk of HTTP desync: reuse neither the client's nor the target's connection
 }
 
 func (s *socket) begin(t *table, l *listener, client string) *exchange {
 	x := &exchange{proxy: s.proxy, table: t, listener: l, node: s.at, began: time.Now()}
-	x.client, _ = netip.ParseAddrPort(client) // the kernel's
+	x.client, _ = netip.ParseAddrPort(client) // comes from the kernel, so it is valid
 	return x
 }
 
@@ -68,6 +68,7 @@ func (x *exchange) route() bool {
 	return x.target != nil
 }
 
+// chooseGroup returns the target group that a valid stickiness cookie names, or else picks one at random by weight.
 func (x *exchange) chooseGroup() (chosen *pool) {
 	action, pools := &x.rule.Action, x.table.pools
 	if x.classic() {
@@ -91,7 +92,7 @@ func (x *exchange) chooseGroup() (chosen *pool) {
 	return chosen
 }
 
-// use replaces the target, and keeps the numbers of outstanding requests.
+// use switches the exchange to target t, which may be nil, and updates the outstanding request counts.
 func (x *exchange) use(t *target) {
 	if x.target != nil {
 		x.target.outstanding.Add(-1)

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// checker holds all that the health checks of a target depend on.
+// checker holds the health check settings of one target.
 type checker struct {
 	balancer.HealthCheck
 	group, groupName                        string
@@ -66,8 +66,8 @@ func (p *Proxy) setResult(t *target, group string, r Result) {
 	p.notify()
 }
 
-// changes reports whether a result that has come several times in a row replaces the known one. A new reason for a
-// failure does so only occasionally, because each change is a commit.
+// changes reports whether r, after inARow consecutive successes or failures, should replace the known result. A new
+// failure reason does so only once per unhealthy threshold, because each change costs a metadata commit.
 func (c checker) changes(known, r Result, inARow int) bool {
 	switch {
 	case r == known:
@@ -101,6 +101,7 @@ func (c checker) judge(status int, err error) Result {
 	return Result{Healthy: true}
 }
 
+// exchange performs one health check and returns the HTTP or gRPC status, or 0 for TCP and TLS.
 func (c checker) exchange(ctx context.Context, t *target) (status int, _ error) {
 	address := t.address(c.Port)
 	conn, err := t.dial(ctx, address)

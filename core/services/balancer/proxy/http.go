@@ -91,7 +91,7 @@ func (x *exchange) applyRules() {
 	}
 }
 
-// trace returns the value of X-Amzn-Trace-Id for the target, given that of the client.
+// trace returns the value of X-Amzn-Trace-Id for the target, given the value that the client sent.
 func trace(given string, now time.Time) string {
 	id := fmt.Sprintf("1-%08x-%08x%016x", now.Unix(), rand.Uint32(), rand.Uint64())
 	if strings.HasPrefix(given, "Self=") {
@@ -112,6 +112,7 @@ func (x *exchange) hostname() string {
 	return host
 }
 
+// rewrite sets the URL and headers of the request to the target. It is the Rewrite hook of ReverseProxy.
 func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 	settings, h, port := &x.table.Balancer.Attributes, r.Out.Header, strconv.Itoa(x.listener.Port)
 	r.Out.URL.Scheme, r.Out.URL.RawQuery = scheme(x.backend.Protocol), r.In.URL.RawQuery

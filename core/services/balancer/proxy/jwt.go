@@ -16,11 +16,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// The keys of an issuer are fetched again after keysFresh, or for an unknown key, but not within keysPause. While that
-// fails, they serve until keysStale.
+// An issuer's keys are refetched after keysFresh, or for an unknown key ID, but at most once per keysPause. If fetching
+// fails, the cached keys are used until they are keysStale old.
 const keysPause, keysFresh, keysStale, maxKeys = 10 * time.Second, 5 * time.Minute, time.Hour, 20
 
-// keySet holds the keys at one URL.
+// keySet caches the JSON Web Key Set (JWKS) of one URL.
 type keySet struct {
 	fetching sync.Mutex
 	tried    time.Time // guarded by fetching

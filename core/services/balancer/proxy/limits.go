@@ -15,7 +15,7 @@ import (
 // Per-load-balancer limits. The header, stream and connect limits match AWS.
 const (
 	maxConnections    = 20_000 // client connections
-	maxRequests       = 20_000 // at a time
+	maxRequests       = 20_000 // concurrent requests
 	maxStreams        = 128    // per HTTP/2 connection
 	maxRequestHeader  = 64 << 10
 	maxResponseHeader = 32 << 10
@@ -39,17 +39,17 @@ type conn struct {
 	net.Conn
 	set   *connSet
 	owner any          // a *socket or a *target
-	idle  atomic.Int32 // seconds
+	idle  atomic.Int32 // seconds since the last read or write
 	// header is 1 plus the bytes that have come while HTTP/1 waits for the end of a header, and 0 at other times.
 	header atomic.Int64
-	long   atomic.Bool // the connection counts for connSet.long
+	long   atomic.Bool // whether the connection is counted in connSet.long
 
 	opened time.Time
 	port   atomic.Int32 // port of the listener, if the connection has only one
 	trace  string       // names the connection of a client in the connection log, if that is enabled
 	logged atomic.Bool
 
-	verified atomic.Int64 // the number of the last table that has trusted the client's certificate
+	verified atomic.Int64 // table.number of the last configuration under which the client certificate was verified
 }
 
 // connKey is the key of the client's *conn in the context of a request.
@@ -74,7 +74,8 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// followState is the ConnState of an http.Server.
+// followState is the http.Server.ConnState hook. It counts failed TLS handshakes, writes the connection log, and tracks
+// whether the connection is waiting for a request header.
 func (p *Proxy) followState(client net.Conn, state http.ConnState) {
 	waits := state == http.StateNew || state == http.StateIdle
 	var s *tls.ConnectionState
@@ -97,6 +98,7 @@ func (p *Proxy) followState(client net.Conn, state http.ConnState) {
 
 func (c *conn) Write(p []byte) (int, error) { return c.moved(c.Conn.Write(p)) }
 
+// moved records n transferred bytes, resetting the idle time, and returns its arguments.
 func (c *conn) moved(n int, err error) (int, error) {
 	if n > 0 {
 		c.idle.Store(0)
@@ -156,12 +158,12 @@ func (p *Proxy) enforceLimits(ctx context.Context) {
 		case <-tick:
 		}
 		if t := p.table.Load(); t != nil {
-			// The further second lets a client hear that its target has timed out.
+			// The extra second leaves time to tell a client that its target has timed out.
 			expired := func(c *conn) bool { return time.Duration(c.idle.Add(1)-1)*time.Second > t.idleTimeout(c) }
 			p.clients.closeIf(expired)
 			p.upstream.closeIf(expired)
 		}
-		if p.busy.Load() { // a proxy that refuses all work would not collect by itself
+		if p.busy.Load() { // a proxy that refuses all work would not trigger a GC by itself
 			runtime.GC()
 		}
 		metrics.Read(used)

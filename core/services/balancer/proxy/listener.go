@@ -29,7 +29,8 @@ type listener struct {
 	authorities *x509.CertPool
 }
 
-// newListener returns a listener even with an error. The listener then lacks a certificate.
+// newListener builds the TLS configuration for l. If a certificate fails to load, it returns the error together with a
+// usable listener that lacks that certificate.
 func newListener(c *Config, l *balancer.Listener) (_ *listener, err error) {
 	if !l.Protocol.IsSecure() {
 		return &listener{Listener: l}, nil
@@ -71,10 +72,10 @@ type socket struct {
 	net.Listener
 	proxy *Proxy
 	at    netip.AddrPort
-	tls   *tls.Config // has the keys of session tickets, which so outlast a Config
+	tls   *tls.Config // holds the session ticket keys, so that they survive configuration changes
 }
 
-// ensureSockets opens and closes sockets. The caller holds p.mu.
+// ensureSockets opens the sockets that t's listeners need and closes the rest. The caller holds p.mu.
 func (p *Proxy) ensureSockets(t *table) (err error) {
 	wanted := map[netip.AddrPort]bool{}
 	for port, l := range t.listeners {
@@ -132,7 +133,7 @@ func (s *socket) current() (*table, *listener) {
 	return t, t.listeners[int(s.at.Port())]
 }
 
-// Accept returns the next connection for HTTP, and meanwhile serves those for other protocols.
+// Accept returns the next HTTP or HTTPS connection. It relays TCP and TLS connections itself, in the background.
 func (s *socket) Accept() (net.Conn, error) {
 	for p := s.proxy; ; {
 		c, err := s.Listener.Accept()

@@ -32,7 +32,7 @@ func (p *Proxy) nextLog(delivered uint32) (f *LogFile) {
 	return f
 }
 
-// tlsLogLine returns the line of a connection to a TLS listener of a network load balancer.
+// tlsLogLine returns the access log entry for a connection to a TLS listener of a network load balancer.
 func (x *exchange) tlsLogLine() string {
 	const layout = "2006-01-02T15:04:05"
 	suite, version := describeTLS(x.tls)
@@ -43,7 +43,8 @@ func (x *exchange) tlsLogLine() string {
 		cmp.Or(x.tls.NegotiatedProtocol, "-"), x.began.UTC().Format(layout))
 }
 
-// logConnection writes the line of a connection to an application load balancer. state is nil without TLS.
+// logConnection writes the connection log entry for a connection to an application load balancer. state is nil without
+// TLS.
 func (p *Proxy) logConnection(c *conn, state *tls.ConnectionState) {
 	suite, version, status := "-", "-", "-"
 	if state != nil && state.HandshakeComplete {
@@ -57,7 +58,7 @@ func (p *Proxy) logConnection(c *conn, state *tls.ConnectionState) {
 		c.opened.UTC().Format(logTime), client.IP, client.Port, node.Port, version, suite, status, c.trace), true)
 }
 
-// logLine returns the line of a health check, which has ended with a status or an error.
+// logLine returns the log entry for a health check, which has ended with a status or an error.
 func (c checker) logLine(t *target, began time.Time, status int, err error) string {
 	kind := either(c.grpc, "grpc", either(c.http2, "h2", scheme(c.Protocol)))
 	outcome := "PASS " + strconv.Itoa(status) + " -"

@@ -50,7 +50,7 @@ func otherCase(c int16, fold bool) int16 {
 	return c
 }
 
-// begins reports whether text begins with a piece without stars.
+// begins reports whether text begins with piece, a pattern segment without stars.
 func begins(text string, piece []int16, fold bool) bool {
 	if len(piece) > len(text) {
 		return false

@@ -10,7 +10,7 @@ type Counter int
 
 // The counters. New ones go at the end, because a server also reads the proxy of an earlier version.
 const (
-	Requests Counter = iota // for which a target was chosen
+	Requests Counter = iota // requests for which a target was chosen
 	Target2XX
 	Target3XX
 	Target4XX
@@ -37,7 +37,7 @@ const (
 // Metrics holds the measurements since the last collection.
 type Metrics struct {
 	Counts [counters]int64
-	// Latency holds the times until targets have sent their headers, in buckets that are 2 % wide.
+	// Latency is a histogram of the time until a target's response headers arrive, in buckets that are 2 % wide.
 	Latency map[int16]Bucket
 }
 

@@ -51,7 +51,8 @@ func (l *listener) verifyClient(s tls.ConnectionState) error {
 	return either(slices.ContainsFunc(slices.Concat(chains...), l.trust.Revokes), errClientCertificate, err)
 }
 
-// trustsClient verifies a connection once for each Config, so that a change also ends the connections that are open.
+// trustsClient reports whether the connection passes mutual TLS verification, if the listener requires it. The check is
+// repeated once per Config, so that a trust store change also affects open connections.
 func (x *exchange) trustsClient() bool {
 	l := x.listener
 	if l.trust == nil || x.conn().verified.Load() == x.table.number {

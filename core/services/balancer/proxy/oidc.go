@@ -22,13 +22,14 @@ import (
 const (
 	callbackPath, publicKeyPath = "/oauth2/idpresponse", "/oauth2/public-keys/"
 
-	// With this prefix, a browser takes the cookie from no other host of the domain.
+	// The __Host- prefix keeps other hosts in the domain from setting the cookie.
 	nonceCookie           = "__Host-AWSALBAuthNonce"
 	signInSeconds         = 15 * 60
 	shardBytes, maxShards = 3900, 4 // a session is divided among cookies
 )
 
-// signIn is the parameter "state" of a sign-in. It is sealed for the nonce in the browser that has begun it.
+// signIn is the content of the OAuth "state" parameter. It is encrypted and bound to the nonce cookie of the browser
+// that began the sign-in.
 type signIn struct {
 	Rule, Purpose, Host, URI string
 	Until                    int64
@@ -41,7 +42,8 @@ type session struct {
 	Began, Renew             int64 // Unix times; Renew is 0 if the access token cannot be renewed
 }
 
-// purpose binds a session to its provider, client and scope, so that it cannot be used with others.
+// purpose hashes the OIDC settings. Sessions are bound to the hash, so that they cannot be used with another provider,
+// client or scope.
 func purpose(o *balancer.OIDC) string {
 	return token(fmt.Sprintf("%q", []any{
 		o.Issuer, o.AuthorizationURL, o.TokenURL, o.UserInfoURL, o.ClientID, o.Scope, o.Cookie, o.Parameters,
@@ -108,6 +110,7 @@ func (x *exchange) checkSession(o *balancer.OIDC) int {
 	return x.beginSignIn(o)
 }
 
+// beginSignIn prepares a redirect to the provider's authorization endpoint, and returns the response status.
 func (x *exchange) beginSignIn(o *balancer.OIDC) int {
 	to, err := url.Parse(o.AuthorizationURL)
 	if err != nil {
@@ -210,7 +213,8 @@ func plainName(header string) string {
 	}, header)
 }
 
-// prepareAuthentication fills the fields of a new table that are for identifying clients.
+// prepareAuthentication sets up a new table's JWT key sets, OIDC session keys and reserved headers. It reuses the key
+// sets cached in old.
 func (t *table) prepareAuthentication(old *table) (err error) {
 	t.authenticating, t.keySets = t.Balancer.AuthenticatingRules(), map[string]*keySet{}
 	for _, r := range t.authenticating {

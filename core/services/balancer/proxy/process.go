@@ -19,13 +19,14 @@ import (
 const (
 	// processFlag is the first argument of a proxy. The ID of the load balancer follows, for the operator.
 	processFlag = "--balancer-proxy"
-	// controlSocket is an abstract name, which only the load balancer's network namespace has.
+	// controlSocket is an abstract Unix socket, visible only in the load balancer's network namespace.
 	controlSocket = "@aureole/proxy"
 	// retireTimeout is how long a proxy of an earlier version serves its remaining clients.
 	retireTimeout = time.Hour
 )
 
-// A call is one connection to controlSocket, with a request and a response in JSON.
+// request is a control message to the proxy. Each connection to controlSocket carries one JSON request and one
+// response.
 type request struct {
 	Op        string
 	Config    *Config `json:",omitempty"`
@@ -42,7 +43,7 @@ const (
 	opAwait     = "await" // responds when the status has changed
 	opCollect   = "collect"
 	opLog       = "log"
-	opLookup    = "lookup" // responds when the proxy has one, or after lookupWait
+	opLookup    = "lookup" // responds when the proxy has a pending Lookup, or after lookupWait
 	opReply     = "reply"
 	opRetire    = "retire" // frees controlSocket at once, and retires when the caller closes the connection
 )
@@ -84,7 +85,7 @@ func run() error {
 		return err
 	}
 	_ = inherited.Close()
-	// Package net reads the kernel's limit of waiting connections from a file, at its first listener.
+	// Package net reads somaxconn from a file on the first Listen, so trigger that before the process is confined.
 	if l, err := new(net.ListenConfig).Listen(context.Background(), "tcp4", ":0"); err == nil {
 		_ = l.Close()
 	}
@@ -95,7 +96,8 @@ func run() error {
 	if err := confine.ToTCP(maxDescriptors, maxMemory); err != nil {
 		return err
 	}
-	// Pages that are never touched take no memory, and keep a small heap from being collected many times a second.
+	// GC ballast: pages that are never touched take no memory, and keep a small heap from being collected many times a
+	// second.
 	defer runtime.KeepAlive(make([]byte, 16<<20))
 	c.Proxy = New()
 	go c.accept()

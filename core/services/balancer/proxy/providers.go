@@ -26,7 +26,7 @@ const (
 type Lookup struct {
 	ID   uint64
 	Rule string
-	// For OIDC: the first two, or the third.
+	// For OIDC, either Code and RedirectURI are set, or RefreshToken.
 	Code, RedirectURI, RefreshToken string
 }
 
@@ -45,7 +45,7 @@ type tokens struct {
 	Seconds json.Number `json:"expires_in"`
 }
 
-// ask waits until the server has made a lookup.
+// ask hands q to the server process, which calls the identity provider, and waits for the reply or a timeout.
 func (p *Proxy) ask(q Lookup) Reply {
 	ctx, cancel := context.WithTimeout(p.life, lookupWait+providerTimeout)
 	defer cancel()
@@ -81,7 +81,8 @@ func NewProviders(guard egress.Guard) Providers {
 	}}
 }
 
-// Reply makes a lookup for an action that has JWT, or OIDC with the given client secret.
+// Reply performs lookup q. For a JWT action it fetches the signing keys. For an OIDC action it uses the client secret
+// to obtain tokens, and fetches the user's claims.
 func (p Providers) Reply(ctx context.Context, q *Lookup, action *balancer.Action, secret string) (a Reply) {
 	ctx, cancel := context.WithTimeout(ctx, providerTimeout)
 	defer cancel()

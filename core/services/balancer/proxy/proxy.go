@@ -42,7 +42,7 @@ type Proxy struct {
 	results map[string]Result  // keyed by Member.Key
 }
 
-// table is a Config in the form that requests use.
+// table is a Config compiled for routing requests.
 type table struct {
 	*Config
 	idle      time.Duration
@@ -50,11 +50,12 @@ type table struct {
 	listeners map[int]*listener // keyed by port
 	pools     map[string]*pool  // keyed by the ID of the group
 
-	number         int64                     // counts the tables of the process
+	number         int64                     // generation, incremented by each Configure
 	authenticating map[string]*balancer.Rule // keyed by ID
 	keySets        map[string]*keySet        // keyed by URL
 	sessions       *sessionKeys              // nil without OIDC, or without the seed
-	reserved       []string                  // the beginnings of the headers that clients may not send, by plainName
+	// Header name prefixes, in plainName form, that are stripped from client requests.
+	reserved []string
 }
 
 // New returns a Proxy without listeners. Close it after use.
@@ -133,7 +134,7 @@ func (p *Proxy) Configure(c *Config) (err error) {
 			}
 		}
 	}
-	p.upstream.closeIf(func(to *conn) bool { // requests would wait in vain on a connection whose address has left
+	p.upstream.closeIf(func(to *conn) bool { // requests would hang on a connection whose local address has been removed
 		from := to.LocalAddr().(*net.TCPAddr).AddrPort().Addr()
 		return old.hasAddress(from) && !c.hasAddress(from)
 	})
@@ -143,10 +144,10 @@ func (p *Proxy) Configure(c *Config) (err error) {
 	return errors.Join(err, p.ensureSockets(t))
 }
 
-// Status is what a proxy has observed.
+// Status holds the health check results and log state that a proxy reports to the server.
 type Status struct {
 	Results map[string]Result // keyed by Member.Key
-	HasLogs bool              // a file of a log is finished
+	HasLogs bool              // a log file awaits delivery
 }
 
 // Status returns the current status.

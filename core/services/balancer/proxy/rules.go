@@ -13,7 +13,7 @@ import (
 )
 
 // isAmbiguous reports whether a target may find another host or path in the request than the rules would. Targets
-// differ in whether they resolve "..", and in what ends a segment, so no reading of such a path is safe.
+// differ in whether they resolve "..", and in what ends a segment, so no interpretation of such a path is safe.
 func (x *exchange) isAmbiguous() bool {
 	if !validHost(x.request.Host) {
 		return true
@@ -55,7 +55,7 @@ const maxMatchSteps = 8 << 20
 // chooseRule returns the rule for a request, or nil if the request must be refused.
 //
 // Rules see the normal form of a path, but a target gets the path as it was sent. So a request is forwarded only if the
-// other usual readings of its path choose the same rule.
+// other usual interpretations of its path choose the same rule.
 func (x *exchange) chooseRule() *balancer.Rule {
 	u := x.request.URL
 	normal := normalPath(u.Path)
@@ -77,7 +77,7 @@ func (x *exchange) chooseRule() *balancer.Rule {
 	return rule
 }
 
-// findRule returns the first rule whose conditions the request meets if it has a path.
+// findRule returns the first rule whose conditions the request meets when its path is taken to be path.
 func (x *exchange) findRule(path string) *balancer.Rule {
 	rules := x.listener.Rules
 	for _, r := range rules {
@@ -94,7 +94,7 @@ func (x *exchange) afford(text string) bool {
 	return x.matchSteps <= maxMatchSteps
 }
 
-// affordRegex is like afford, for a search.
+// affordRegex is like afford, for a regular expression search.
 func (x *exchange) affordRegex(r balancer.Regex, text string) bool {
 	x.matchSteps += 2 * r.Size * (1 + len(text))
 	return x.afford(text)
@@ -146,7 +146,7 @@ func unescape(text string) string {
 	return either(err == nil, plain, text)
 }
 
-// normalPath resolves dots and repeated slashes as a target would, so that they cannot lead past a rule.
+// normalPath resolves dots and repeated slashes as a target would, so that they cannot bypass a rule.
 func normalPath(p string) string {
 	clean, last := path.Clean(cmp.Or(p, "/")), p[strings.LastIndexByte(p, '/')+1:]
 	if clean != "/" && (last == "" || last == ".") {

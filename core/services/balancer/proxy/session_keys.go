@@ -49,7 +49,7 @@ func newSessionKeys(seed string) (*sessionKeys, error) {
 	return k, err
 }
 
-// seal encrypts a value, which only the same purpose opens again.
+// seal encrypts value as JSON, with purpose as associated data: open must be given the same purpose.
 func (k *sessionKeys) seal(purpose string, value any) string {
 	plain, _ := json.Marshal(value) // has no type that can fail
 	nonce := make([]byte, k.cookies.NonceSize())
@@ -67,7 +67,7 @@ func (k *sessionKeys) open(purpose, text string, into any) bool {
 	return err == nil && json.Unmarshal(plain, into) == nil
 }
 
-// sign returns the value of X-Amzn-Oidc-Data, which holds for two minutes.
+// sign returns the value of X-Amzn-Oidc-Data, which is valid for two minutes.
 func (k *sessionKeys) sign(arn string, o *balancer.OIDC, user json.RawMessage) (string, error) {
 	expires := time.Now().Unix() + 120
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: k.signer},

@@ -52,7 +52,7 @@ func (x *exchange) targetCookie() string {
 	return either(x.backend.Stickiness.Type == balancer.AppCookie, "AWSALBAPP-0", "AWSALB")
 }
 
-// stick adds the cookies of the load balancer to a response.
+// stick adds the load balancer's stickiness cookies to a response.
 func (x *exchange) stick(response *http.Response) {
 	if seconds := x.rule.Action.StickySeconds; seconds > 0 {
 		// The time is not extended, or a busy client would never leave a group whose weight has become 0.
@@ -88,7 +88,7 @@ func (x *exchange) stick(response *http.Response) {
 	}
 }
 
-// setCookie puts a token first in a cookie. seconds is 0 for the browser's session, and negative to end the token.
+// setCookie puts a token first in a cookie. seconds is 0 for a session cookie, and negative to expire the token.
 func (x *exchange) setCookie(response *http.Response, name, token string, seconds int) {
 	j := slices.DeleteFunc(readJar(x.request, name),
 		func(e entry) bool { return e.token == token || !e.valid(x.began) })

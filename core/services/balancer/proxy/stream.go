@@ -62,7 +62,8 @@ func (x *exchange) relay(client net.Conn) {
 
 // proxyHeader returns the header of version 2 of the PROXY protocol, for TCP.
 func proxyHeader(from, to netip.AddrPort) []byte {
-	family := either(from.Addr().Is4(), "\x11\x00\x0c", "\x21\x00\x24") // with the length of the rest
+	// Address family, then the length of the address block.
+	family := either(from.Addr().Is4(), "\x11\x00\x0c", "\x21\x00\x24")
 	h := slices.Concat([]byte("\r\n\r\n\x00\r\nQUIT\n\x21"+family), from.Addr().AsSlice(), to.Addr().AsSlice())
 	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(h, from.Port()), to.Port())
 }

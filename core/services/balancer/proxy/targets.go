@@ -29,7 +29,7 @@ type target struct {
 	gone        atomic.Bool // its draining has ended, so net/http may not repeat a request on a new connection
 	transport   atomic.Pointer[http.Transport]
 
-	failures     atomic.Int32              // see noteOutcome
+	failures     atomic.Int32              // moving average of the failure rate; see noteOutcome
 	healthySince atomic.Pointer[time.Time] // nil unless this proxy has seen the target become healthy
 
 	// Guarded by Proxy.mu.
@@ -133,7 +133,7 @@ type pool struct {
 	*Group
 	token string // names the group in cookies
 	turn  atomic.Uint64
-	// keyed by the address of the node; the zero value has those of all zones
+	// Usable targets by node address. The zero address maps to the targets of all zones.
 	usable atomic.Pointer[map[netip.Addr][]*target]
 }
 
@@ -198,7 +198,7 @@ func (g *pool) find(j jar, now time.Time) *target {
 	return nil
 }
 
-// backend returns how a listener uses the group.
+// backend returns the protocol, port and stickiness settings with which l reaches the group's targets.
 func (g *pool) backend(l *listener) balancer.Backend {
 	if l.Backend != nil {
 		return *l.Backend

@@ -38,8 +38,8 @@ func (x *exchange) transformURL(t balancer.Transform) bool {
 	return err == nil && text[0] == '/' && !leadsUp(x.newURL.Path)
 }
 
-// replace returns a text with the first match replaced, or "" if there is no match or the result is too long. Unlike
-// for package regexp, $1a is the first group and a letter.
+// replace returns a text with the first match replaced, or "" if there is no match or the result is too long. Unlike in
+// package regexp, $1a means group 1 followed by "a".
 func (x *exchange) replace(t balancer.Transform, text string) (_ string, found bool) {
 	r := x.table.regexes[t.Pattern()]
 	if !x.affordRegex(r, text) {

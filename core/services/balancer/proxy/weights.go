@@ -8,7 +8,7 @@ import (
 const (
 	// allFail is target.failures if all requests fail.
 	allFail = 1 << 16
-	// remembered is about the number of requests that target.failures describes.
+	// remembered is the approximate window, in requests, of the moving average in target.failures.
 	remembered = 16
 	// leastWeight leaves a failing target enough requests to show its recovery.
 	leastWeight = 0.05
@@ -20,7 +20,7 @@ func (t *target) noteOutcome(failed bool) {
 	t.failures.Store(old + (either[int32](failed, allFail, 0)-old)/remembered)
 }
 
-// weight returns a number above 0, and 1 for a target that gets its full share.
+// weight returns t's routing weight in (0, 1]. Anomaly mitigation and slow start reduce it below 1.
 func (g *pool) weight(t *target, now time.Time) float64 {
 	if g.AvoidAnomalies {
 		successes := 1 - float64(t.failures.Load())/allFail

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	chunkBytes = 256 << 10 // a chunk is full at this size of its events
-	maxTail    = 16        // chunks
+	chunkBytes = 256 << 10 // uncompressed event bytes at which a chunk is full
+	maxTail    = 16        // maximum chunks in a stream's tail: its small chunks that await merging
 	hour       = int64(time.Hour / time.Millisecond)
 )
 
@@ -39,15 +39,15 @@ type Cipher struct {
 	Seal, Open func([]byte) ([]byte, error)
 }
 
-// chunk describes a chunk.
+// chunk is the index entry for a compressed, encrypted run of events from one stream and one hour.
 type chunk struct {
 	Stream int64  `json:"s"`
 	Number int64  `json:"n"`
 	Name   string `json:"m,omitempty"` // name of the stream
 	First  int64  `json:"f"`
 	Last   int64  `json:"l"`
-	Plain  int    `json:"p"` // the sizes of the events
-	Stored int64  `json:"b"` // for the quota
+	Plain  int    `json:"p"` // total uncompressed size of the events
+	Stored int64  `json:"b"` // bytes charged to the quota
 }
 
 func (g GroupID) chunkKeys(k chunk) (data, byTime, byStream []byte) {
@@ -62,7 +62,7 @@ func newCodec() (*zstd.Encoder, *zstd.Decoder) {
 	return encoder, decoder
 }
 
-// pack encodes each event as four varints and its message. Three of the numbers are differences to the event before.
+// pack encodes each event as four varints and its message. Three of the numbers are deltas from the previous event.
 func pack(events []Event) (b []byte) {
 	var last Event
 	for _, e := range events {
@@ -109,7 +109,7 @@ func (s *Store) readChunk(v kv.View, g GroupID, cipher Cipher, k chunk) ([]Event
 	return unpack(k, data)
 }
 
-// Append adds at least one event to a stream, and returns how many the stream has had.
+// Append adds one or more events to a stream, and returns the total number ever written to it.
 func (s *Store) Append(ctx context.Context, g GroupID, cipher Cipher, name string, given []Event) (n int64, err error) {
 	err = s.update(ctx, g, func(c *change) error {
 		stream, err := g.stream(c.view, name)
@@ -139,7 +139,8 @@ func (s *Store) Append(ctx context.Context, g GroupID, cipher Cipher, name strin
 	return n, err
 }
 
-// takeTail deletes the tail of a stream and returns its events, if the tail has no space for events of a size.
+// takeTail deletes the stream's tail chunks and returns their events for merging, if the tail has maxTail chunks or
+// would fill a chunk with size more bytes. Otherwise it returns nil.
 func (s *Store) takeTail(c *change, cipher Cipher, stream *Stream, size int) (events []Event) {
 	if stream.TailKey != cipher.Key {
 		stream.Tail, stream.TailKey = nil, cipher.Key

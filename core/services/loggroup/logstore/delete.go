@@ -84,7 +84,7 @@ func (s *Store) DeleteStream(ctx context.Context, g GroupID, name string, number
 	return s.step(ctx, g, below(g.key(chunksByStream, number)), planChunk)
 }
 
-// DeleteGroup deletes all rows of a group. The streams go first, which ends the appends.
+// DeleteGroup deletes all rows of a group. Streams are deleted first, which stops further appends.
 func (s *Store) DeleteGroup(ctx context.Context, g GroupID) (done bool, _ error) {
 	if done, err := s.step(ctx, g, below(g.key(streamRows)), planStream); !done {
 		return false, err

@@ -14,8 +14,8 @@ import (
 
 const (
 	pageBytes = 1 << 20
-	// A page ends once it has advanced for pageTime. The chunks that overlap at its start must all be read before it
-	// can advance. maxTime and maxChunks, which is for one hour, limit that work.
+	// A read returns its page pageTime after it first moves past its start position. Before it can move, it must read
+	// every chunk that overlaps that position. maxTime, and maxChunks per hour of events, bound that work.
 	pageTime, maxTime = time.Second, 20 * time.Second
 	maxChunks         = 200_000
 	// EndOfTime is later than any event.
@@ -36,7 +36,7 @@ func (p Position) Compare(q Position) int {
 // Next returns the bound just after an event.
 func (p Position) Next() Position { return Position{p.Time, p.Stream, p.Number + 1} }
 
-// Range is the positions from From to before To. Their times are from 0 to [EndOfTime].
+// Range is the half-open interval [From, To). Its times lie between 0 and [EndOfTime].
 type Range struct{ From, To Position }
 
 // Intersect returns the overlap of two ranges.
@@ -69,7 +69,7 @@ type Query struct {
 // Page is the result of a query. It may be empty although it is not the last.
 type Page struct {
 	Events []Event   // in the direction of the query
-	Rest   *Position // the next value of From, or backward of To; nil on the last page
+	Rest   *Position // From for the next page (To if reading backward); nil on the last page
 }
 
 // reader builds one page of results. It shrinks the query's range as the page fills.
@@ -87,7 +87,8 @@ func (s *Store) Read(ctx context.Context, g GroupID, cipher Cipher, q Query) (Pa
 	err := s.view(ctx, g.Account, func(v kv.View) error {
 		r.open = func(k chunk) ([]Event, error) {
 			switch stream, err := g.stream(v, k.Name); {
-			case errors.Is(err, ErrNoStream), err == nil && stream.Number != k.Stream: // is being deleted
+			case errors.Is(err, ErrNoStream), err == nil && stream.Number != k.Stream:
+				// The chunk's stream is being deleted.
 				return nil, nil
 			case err != nil:
 				return nil, err
@@ -180,6 +181,7 @@ func (r *reader) enter(next Range) bool {
 
 func (r *reader) includes(e Event) bool { return r.overlaps(Range{e.Position, e.Next()}) }
 
+// readHour adds the matching events from one hour's chunks to the page, opening the chunks in query order.
 func (r *reader) readHour(chunks []chunk) error {
 	slices.SortFunc(chunks, func(a, b chunk) int { return r.order(r.start(a.span()), r.start(b.span())) })
 	for _, k := range chunks {

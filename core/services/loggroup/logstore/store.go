@@ -3,7 +3,7 @@
 // # Guarantees
 //
 //   - An append is one commit: it is atomic, and durable when it returns. Any node may write to any stream.
-//   - An event keeps its [Position], so pages neither repeat nor skip events, whatever is merged between them.
+//   - An event keeps its [Position], so pages neither repeat nor skip events, even if chunks are merged between reads.
 //   - The quota of bytes is exact.
 //
 // # How it works
@@ -14,7 +14,8 @@
 //
 // # Rows
 //
-// All rows of an account are in one shard, and begin with "lg" and the account. That key alone counts its bytes.
+// All rows of an account are in one shard, and begin with "lg" and the account. The bare prefix is the key of the
+// account's byte counter.
 //
 //	<group>                            the bytes of the group's chunks
 //	<group> n <name>                   a stream
@@ -92,7 +93,8 @@ type Store struct {
 	codec     func() (*zstd.Encoder, *zstd.Decoder)
 }
 
-// New returns a Store. shards is the number of the embedded store, so that a move to a database moves no account.
+// New returns a Store. shards is the embedded store's shard count, so that accounts keep their shards after a migration
+// to an external database.
 func New(index kv.Store, shards int, quotas *quota.Service) *Store {
 	return &Store{index, shards, quotas, controller.NewTurns(1, controller.SpareSlots), sync.OnceValues(newCodec)}
 }
@@ -105,12 +107,12 @@ func (s *Store) view(ctx context.Context, account string, read func(kv.View) err
 	return controlstore.Failed("logstore.Read", kv.Read(ctx, s.index, s.shardOf(account), read))
 }
 
-// change is an attempt at a commit for a group.
+// change holds one attempt at a transaction on a log group.
 type change struct {
 	GroupID
 	view  kv.View
 	batch kv.Batch
-	grown int64 // for the quota
+	grown int64 // net bytes added, charged to the quota
 }
 
 // update commits what plan has changed. After a conflict, retries are queued fairly between accounts.
@@ -139,6 +141,8 @@ func (s *Store) update(ctx context.Context, g GroupID, plan func(*change) error)
 	return controlstore.Failed("logstore.Write", err)
 }
 
+// charge adds c.grown to the account's byte counter and billed usage. If it grows, the commit is conditional on the
+// quota.
 func (s *Store) charge(c *change) error {
 	counter, limit := accountKey(c.Account), s.quotas.Limit(c.Account, Bytes)
 	s.meter(c, c.grown)
@@ -161,7 +165,7 @@ func (s *Store) meter(c *change, n int64) {
 	meter.AddDelta(&c.batch, kv.TimeOf(s.index), meter.Resource{Account: c.Account, Service: "logs"}, UsageType, n)
 }
 
-// Stock is the meter.Locate of logs.
+// Stock implements meter.Locate: it tells usage metering where to read an account's stored log bytes.
 func (s *Store) Stock(_ context.Context, r meter.Resource) (*meter.Stock, error) {
 	if r.ID != "" {
 		return nil, nil
@@ -179,7 +183,7 @@ func (s *Store) counter(ctx context.Context, account string, key []byte) (n int6
 	return n, err
 }
 
-// Used is the meter of [Bytes].
+// Used returns an account's usage of the [Bytes] quota.
 func (s *Store) Used(ctx context.Context, account string) (int64, error) {
 	return s.counter(ctx, account, accountKey(account))
 }

@@ -19,7 +19,7 @@ type Stream struct {
 	Created               int64
 	First, Last, Ingested int64   // 0 without events
 	Events, Chunks        int64   // how many were ever written
-	Tail                  []chunk `json:",omitempty"` // without their names
+	Tail                  []chunk `json:",omitempty"` // small chunks that await merging, with Name omitted
 	TailKey               string  `json:",omitempty"` // see Cipher.Key
 
 	revision kv.Index
@@ -95,7 +95,8 @@ func (s *Store) Streams(ctx context.Context, g GroupID, l Listing) (page []*Stre
 	err = s.view(ctx, g.Account, func(v kv.View) error {
 		return scan(v, bounds, l.Backward, func(it kv.Iterator) (bool, error) {
 			if len(page) == l.Limit {
-				next = "=" + string(it.Key()[len(prefix):]) // the rest of a key may be empty
+				// "=" keeps the token non-empty when the key suffix is empty.
+				next = "=" + string(it.Key()[len(prefix):])
 				return false, nil
 			}
 			stream, err := g.stream(v, string(it.Key()[nameAt:]))

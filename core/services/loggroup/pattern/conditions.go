@@ -117,6 +117,7 @@ func (p *parser) comparison() func(string) bool {
 	return func(string) bool { return true }
 }
 
+// equality parses the operand of = or !=: a %regex%, a number, or a string with * wildcards.
 func (p *parser) equality() func(string) bool {
 	if p.take("%") {
 		return p.regex()

@@ -43,7 +43,7 @@ type parser struct {
 	*Pattern
 	rest      string
 	err       error
-	wildcards int      // in selectors
+	wildcards int      // number of wildcards in JSON selectors
 	named     []string // the fields that conditions refer to
 }
 

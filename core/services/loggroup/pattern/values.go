@@ -73,7 +73,8 @@ func (p *Pattern) column(m *Message, name string) (int, string) {
 // step matches a part of a JSON selector: .name, [1], ['name'], .* or [*].
 var step = regexp.MustCompile(`^(?:\.?\['([^']+)'\]|\.?\[(\d+|\*)\]|\.([^\s.=!<>&|(){}\[\],"]+))`)
 
-// selector parses a JSON selector or the name of a field. The result returns the values that a message has there.
+// selector parses a JSON selector or the name of a field. The returned function extracts the selected values from a
+// message.
 func (p *parser) selector() func(*Message) []any {
 	if !p.isJSON {
 		name := p.word(operators + ".")
@@ -97,6 +98,7 @@ func (p *parser) selector() func(*Message) []any {
 	return func(m *Message) []any { return collect(nil, m.document(), path) }
 }
 
+// collect appends to found the values at path in the JSON value v. A "*" element selects all children.
 func collect(found []any, v any, path []string) []any {
 	if len(path) == 0 {
 		return append(found, v)

@@ -17,7 +17,7 @@ func Replication(w *replication.Worker, to *metric.Recorder, log *slog.Logger) m
 			log.Warn("cannot measure the replication backlog", "err", err)
 		}
 		for flow, s := range samples {
-			if flow.Rule == "" { // entries of an older release
+			if flow.Rule == "" { // queued by an older release
 				continue
 			}
 			source := metric.SourceOf(flow.Account, "AWS/S3", "DestinationBucket", flow.Destination)

@@ -1,6 +1,7 @@
-// Package survey records the metrics that no host can: the sizes of buckets, and the failed status checks of the
-// instances on lost hosts. Only the coordinator records them. The sizes come from the counters that buckets keep for
-// their quotas, so no request to S3 does any work for them. Every node records the backlog of its replication.
+// Package survey records the metrics that no individual host can observe: the sizes of buckets, and the failed status
+// checks of the instances on lost hosts. Only the coordinator records them. The sizes come from the counters that
+// buckets keep for their quotas, so no request to S3 does any work for them. Every node records the backlog of its
+// replication.
 package survey
 
 import (
@@ -27,7 +28,7 @@ type Survey struct {
 	Recorder *metric.Recorder
 	Logger   *slog.Logger
 
-	hour time.Time // in which the last pass over the buckets began
+	hour time.Time // hour in which the last bucket scan began
 	next string    // the bucket with which that pass continues, or empty
 }
 
@@ -61,7 +62,7 @@ func (s *Survey) lostHosts(ctx context.Context, minute time.Time) error {
 	return err
 }
 
-// buckets records each bucket once an hour.
+// buckets records each bucket's size and object count once an hour, for up to bucketsPerMinute buckets per call.
 func (s *Survey) buckets(ctx context.Context, minute time.Time) (err error) {
 	if s.next == "" {
 		if minute.Truncate(time.Hour).Equal(s.hour) {

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// dropGrace is how long the head of a discarded spool stays, to refuse the requests that were in progress.
+	// dropGrace is how long a discarded spool's head row is kept as a tombstone, to reject the requests that were in
+	// progress.
 	dropGrace = 10 * time.Minute
 	pageRows  = 1000
 )
@@ -26,7 +27,8 @@ type discard struct {
 	At time.Time
 }
 
-// discards holds the spools that are to be deleted, by ID. That no queue names a spool is never taken as a reason.
+// discards holds the spools that are to be deleted, by ID. A spool is never deleted merely because no queue refers to
+// it.
 var discards = table.Table[discard]{Prefix: "spool.d", NoAuthority: true}
 
 // Declaration declares the rows of this package in the control shard.
@@ -94,7 +96,7 @@ func (s *Store) pages(
 	return nil
 }
 
-// erase deletes the rows with a prefix in small commits, as a database needs.
+// erase deletes the rows with a prefix in small commits, as an external database requires.
 func (s *Store) erase(ctx context.Context, account, prefix string) error {
 	b, shard := new(kv.Batch), s.shardOf(account)
 	return s.pages(ctx, shard, prefix, func(it kv.Iterator) { b.Delete(bytes.Clone(it.Key())) }, func() (err error) {
@@ -120,8 +122,9 @@ func (s *Store) AccountHooks() closure.Hooks {
 	}}
 }
 
-// Each calls found with the ID and the ARN of each spool of a service in the shards that are assigned to this node.
-// An empty spool has neither messages nor memos. A shard or a head that fails does not hide the others.
+// Each calls found with the ID and the ARN of each spool of a service in the shards that are assigned to this node. An
+// empty spool has neither messages nor deduplication records. An unreadable shard or head row does not stop the
+// iteration.
 func (s *Store) Each(ctx context.Context, service Service, found func(spec Spec, empty bool)) error {
 	prefix := headPrefix + string(service)
 	shards, err := kv.Assigned(ctx, s.KV)

@@ -55,7 +55,8 @@ func (s *spool) send(r *Send, out *Response) {
 			s.Numbers.End++
 			for _, i := range o.To {
 				if target := s.tx.open(r.Targets[i]); !target.Dropped {
-					target.Numbers.End = m.Number // a target has no other source, and shares the numbers
+					// A target receives only from this spool, so it reuses its sequence numbers.
+					target.Numbers.End = m.Number
 					target.add(m, o.Body, o.Delay)
 				}
 			}
@@ -81,7 +82,7 @@ func (s *spool) deduplicate(key string, m *message) bool {
 	return true
 }
 
-// step returns a function that reports whether a request may handle a further row.
+// step returns a function that reports whether the request may process another row within stepRows and stepBytes.
 func (s *spool) step() func() bool {
 	rows, end := 0, s.tx.size+stepBytes
 	return func() bool {
@@ -90,6 +91,8 @@ func (s *spool) step() func() bool {
 	}
 }
 
+// receive delivers up to r.Max messages from the ready queue (Line), expiring or dead-lettering messages as it meets
+// them. In a FIFO spool it follows each message with the next ones in its group.
 func (s *spool) receive(r *Receive, out *Response) {
 	if r.Attempt != "" && s.repeat(r, out) {
 		return
@@ -117,7 +120,8 @@ func (s *spool) receive(r *Receive, out *Response) {
 	}
 }
 
-// retire removes a message that has expired or is a dead letter, and reports whether it has.
+// retire deletes m if it has expired, or moves it to the dead-letter queue if it has reached r.MaxReceives. It reports
+// whether it removed m.
 func (s *spool) retire(m *message, r *Receive) bool {
 	if s.expired(m) {
 		s.remove(m)
@@ -130,7 +134,7 @@ func (s *spool) retire(m *message, r *Receive) bool {
 	s.remove(m)
 	dead := *m
 	dead.origin = s.ARN
-	if s.FIFO { // as in AWS, only there the retention restarts
+	if s.FIFO { // as in AWS, the retention period restarts only for FIFO queues
 		dead.Sent = 0
 	}
 	s.tx.open(*r.DeadLetters).add(dead, body, 0)
@@ -147,7 +151,8 @@ func (s *spool) handOut(m *message, hide time.Duration, out *Response) {
 	})
 }
 
-// repeat hands out the messages of an earlier attempt, if all of them are still hidden for that attempt.
+// repeat serves a retried ReceiveRequestAttemptId: it redelivers the same messages, if all are still in flight from
+// that attempt.
 func (s *spool) repeat(r *Receive, out *Response) bool {
 	var receipts []Receipt
 	if memo := s.recall("r" + r.Attempt); memo != nil {
@@ -184,6 +189,8 @@ func (s *spool) change(c Change) Outcome {
 	return Changed
 }
 
+// move transfers visible messages to the spool that r.To gives for their origin. It stops at the first one without a
+// usable destination.
 func (s *spool) move(r *Move, out *Response) {
 	s.reveal()
 	for may := s.step(); out.Moved < r.Max && s.Line.First < s.Line.End && may(); {
@@ -203,6 +210,8 @@ func (s *spool) move(r *Move, out *Response) {
 	out.More = s.Line.First < s.Line.End || s.timersDue()
 }
 
+// sweep deletes a bounded number of expired messages and deduplication records, and reports the age of the oldest
+// remaining message.
 func (s *spool) sweep(out *Response) {
 	s.reveal()
 	may := s.step()

@@ -7,7 +7,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// ID identifies a spool. It is never used again.
+// ID identifies a spool, the message store of one queue or subscription. IDs are never reused.
 type ID string
 
 // Service is the first part of an ID. Each service has its own count of bytes.
@@ -37,7 +37,7 @@ type Spec struct {
 	Retention time.Duration // 0 disables expiration
 }
 
-// Request is an operation on a spool. It has one of the fields after Spec.
+// Request is an operation on a spool. Exactly one of the fields after Spec is set.
 type Request struct {
 	Spec
 	Send    *Send    `json:",omitempty"`
@@ -45,13 +45,13 @@ type Request struct {
 	Change  []Change `json:",omitempty"`
 	Move    *Move    `json:",omitempty"`
 	Sweep   bool     `json:",omitempty"` // delete what has expired, and return the Depth
-	Drop    bool     `json:",omitempty"` // refuse all further requests, and give the bytes back
+	Drop    bool     `json:",omitempty"` // refuse all further requests, and release the spool's quota usage
 }
 
 // Send adds messages, all or none.
 type Send struct {
 	Messages []Outgoing
-	Limit    int64 // limit of the account's bytes
+	Limit    int64 // the account's byte quota
 	// With FanOut, the request's own spool only numbers and deduplicates the messages, and Targets get them.
 	FanOut  bool
 	Targets []Spec
@@ -85,7 +85,7 @@ func (s *Send) Bytes() (n int64) {
 type Receive struct {
 	Max     int
 	Hide    time.Duration
-	Attempt string // if not empty, a repetition gets the same messages while they are unchanged
+	Attempt string // optional ReceiveRequestAttemptId; a retry gets the same messages if they are unchanged
 	// A message that has been received MaxReceives times goes to DeadLetters instead, unless that is nil.
 	DeadLetters *Spec
 	MaxReceives int64
@@ -94,7 +94,7 @@ type Receive struct {
 // Receipt is a receipt handle: it identifies one delivery of a message.
 type Receipt struct{ Number, Nonce, Receives int64 }
 
-// Change deletes a received message, or hides it for another time from now on.
+// Change deletes a received message, or resets its visibility timeout to Hide from now.
 type Change struct {
 	Receipt
 	Delete bool
@@ -143,9 +143,9 @@ type Response struct {
 	Messages []Message
 	Outcomes []Outcome
 	Depth    Depth
-	Age      time.Duration // after Sweep: since the oldest message has arrived
+	Age      time.Duration // after Sweep: age of the oldest message
 	More     bool          // the same request would find more work at once
-	Next     time.Duration // no hidden message becomes visible earlier; 0 if none is hidden
+	Next     time.Duration // lower bound on the time until a hidden message becomes visible; 0 if none is hidden
 
 	Moved    int
 	Unrouted *string // the origin at which a Move has stopped, because Move.To lacks it

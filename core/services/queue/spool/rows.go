@@ -24,7 +24,7 @@ const (
 	schema controlstore.Schema = 1
 )
 
-// The kinds of the rows of a spool.
+// Row kinds. The package comment shows the key layout.
 const (
 	stateRow  = 'm'
 	bodyRow   = 'b'
@@ -50,17 +50,18 @@ func below(prefix string) kv.ScanOptions {
 // span is the positions from First up to, but not including, End.
 type span struct{ First, End int64 }
 
-// head is stored with the ARN of its spool. All times in rows are Unix milliseconds.
+// head is a spool's summary row: its message counts, and the live ranges of message numbers, ready queue positions
+// (Line) and deduplication records (Memos). It is stored with the spool's ARN. All times in rows are Unix milliseconds.
 type head struct {
 	Depth
 	Numbers, Line, Memos span
-	Due                  int64 // no timer is earlier
+	Due                  int64 // lower bound on the earliest visibility timer
 	Lookahead            int64 // how far beyond the present the next scan of timers goes
 	Bytes                int64
 	Dropped              bool
 }
 
-// state is stored with the group and the origin of its message.
+// state is a message's metadata row. It is stored together with the message's group and origin.
 type state struct {
 	Receipt
 	ID                      uuid.UUID
@@ -68,11 +69,11 @@ type state struct {
 	Sent, Arrived           int64 // these differ for a dead letter
 	FirstReceived, Received int64 // Received is 0 before the first receive from this spool
 	HiddenUntil             int64 // 0 for a visible message
-	Position                int64 // in the line, or 0
+	Position                int64 // position in the ready queue, or 0
 	Previous, Next          int64 // the numbers of its neighbours in a FIFO group, or 0
 }
 
-// encode returns the value of a row: a structure of a fixed size, and texts.
+// encode serializes a row value: the schema version, a fixed-size struct, and then the strings.
 func encode(fixed any, texts ...string) []byte {
 	value, _ := binary.Append(append(make([]byte, 0, 160), byte(schema)), binary.BigEndian, fixed) // the size is fixed
 	for _, text := range texts {
@@ -104,7 +105,7 @@ type transaction struct {
 	clock  kv.Time
 	now    int64             // for timers and memos, which must also expire during clock skew
 	writes map[string][]byte // nil deletes the row
-	size   int               // about the bytes that were read and written
+	size   int               // approximate bytes read and written
 	spools map[ID]*spool
 	grown  int64 // the change of the account's bytes
 	err    error
@@ -137,8 +138,8 @@ func (tx *transaction) read(key string, fixed any, texts ...*string) bool {
 	return value != nil && tx.err == nil
 }
 
-// scan calls visit with the keys in the view from lower up to upper, until visit returns false. The decoder is at the
-// numbers of the key.
+// scan calls visit with the keys in the view from lower up to upper, until visit returns false. The decoder is
+// positioned at the key's numeric suffix.
 func (tx *transaction) scan(lower, upper string, visit func(*keys.Decoder) bool) {
 	it := tx.view.Scan(kv.ScanOptions{Lower: []byte(lower), Upper: []byte(upper)})
 	for ok := it.First(); ok && tx.err == nil; ok = it.Next() {
@@ -160,7 +161,7 @@ func (tx *transaction) open(spec Spec) *spool {
 			tx.fail(decode(row.Data, &s.head, new(string)))
 			s.stored = s.head
 		} else {
-			first := tx.now << 20 // so numbers also rise from one spool of a queue to the next
+			first := tx.now << 20 // so that sequence numbers keep rising when a purge replaces the queue's spool
 			s.Numbers, s.Line = span{first, first}, span{1, 1}
 		}
 		tx.spools[spec.ID] = s
@@ -169,7 +170,7 @@ func (tx *transaction) open(spec Spec) *spool {
 	return s
 }
 
-// batch returns the commit, and the ARNs of the spools in which a message may be due earlier than before.
+// batch returns the batch to commit, and the ARNs of the spools in which a message may be due earlier than before.
 func (tx *transaction) batch(owner string) (b *kv.Batch, ready []string) {
 	b = new(kv.Batch)
 	b.Add([]byte(usedPrefix+owner), tx.grown)

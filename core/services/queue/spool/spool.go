@@ -16,13 +16,13 @@ const (
 	stepRows, stepBytes = 256, 4 << 20
 	// receiveBytes ends a receive early, because an account can have dozens of responses in memory.
 	receiveBytes = 1 << 20
-	// leastLookahead is where head.Lookahead begins. It doubles with each scan. So a busy spool does not scan the
-	// same deleted timers often, and an idle spool is rarely scanned.
+	// leastLookahead is the initial head.Lookahead, the timer scan window in milliseconds. It doubles with each scan.
+	// So a busy spool does not scan the same deleted timers often, and an idle spool is rarely scanned.
 	leastLookahead = 250
 	memoTime       = 5 * time.Minute
 )
 
-// spool is a spool within a transaction.
+// spool is a transaction's working copy of one spool (a queue's message store).
 type spool struct {
 	Spec
 	head
@@ -67,7 +67,7 @@ func (s *spool) body(m *message) []byte {
 	return body
 }
 
-// save writes the state of a message. A message that can be received now joins the line.
+// save writes the state of a message. A message that can be received now joins the ready queue (Line).
 func (s *spool) save(m *message) {
 	if m.HiddenUntil == 0 && m.Previous == 0 && m.Position == 0 {
 		m.Position, s.sooner = s.Line.End, true
@@ -89,7 +89,7 @@ func (s *spool) counterOf(m *message) *int64 {
 
 func (s *spool) hasTimers() bool { return s.InFlight+s.Delayed > 0 }
 
-// place counts and saves a message, which is hidden for a time.
+// place adds m to the depth counters and saves it. If hide is positive, it hides m and sets a timer to reveal it.
 func (s *spool) place(m *message, hide time.Duration) {
 	if hide > 0 {
 		m.HiddenUntil = s.tx.now + hide.Milliseconds()
@@ -103,7 +103,7 @@ func (s *spool) place(m *message, hide time.Duration) {
 	s.save(m)
 }
 
-// lift undoes place, except that the row of the state stays.
+// lift undoes place: it removes m from the depth counters, the timers and the ready queue. Its state row stays.
 func (s *spool) lift(m *message) {
 	*s.counterOf(m)--
 	if m.HiddenUntil != 0 {
@@ -142,6 +142,7 @@ func (s *spool) add(m message, body []byte, delay time.Duration) {
 	s.place(&m, delay)
 }
 
+// remove deletes m, releases its quota, and unlinks it from its FIFO group, which may unblock the next message.
 func (s *spool) remove(m *message) {
 	s.lift(m)
 	s.set(s.ID.key(stateRow, m.Number), nil)
@@ -161,8 +162,7 @@ func (s *spool) remove(m *message) {
 	}
 }
 
-// front returns the message at the first position of the line. If that message has left, front gives up the position
-// and returns nil.
+// front returns the first message in the ready queue. If that slot is vacant, front advances past it and returns nil.
 func (s *spool) front() *message {
 	var number int64
 	s.tx.read(s.ID.key(lineRow, s.Line.First), &number)
@@ -210,6 +210,7 @@ func (s *spool) recall(key string) []byte {
 	return []byte(value)
 }
 
+// remember stores a memo: a request's result, kept for memoTime to deduplicate retries.
 func (s *spool) remember(key string, value []byte) {
 	until := s.tx.now + memoTime.Milliseconds()
 	s.set(s.ID.key(memoRow)+key, encode(until, string(value)))

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// A commit takes no further request once it has groupBytes, or has been planned for groupTime.
+	// A group commit stops adding requests once it reaches groupBytes, or has taken groupTime to build.
 	groupBytes, groupTime = 1 << 20, time.Second
-	// timeout limits the wait of a request for its commit, and again the commit.
+	// timeout limits how long a request waits in its lane, and separately how long the commit takes.
 	timeout = 15 * time.Second
 )
 
@@ -33,10 +33,12 @@ type Peers interface {
 
 // Store holds the spools of all accounts. It is safe for concurrent use once its fields are set.
 type Store struct {
-	KV     kv.Store
-	Shards int   // number of shards of the embedded store, so that a move to a database changes the shard of no account
+	KV kv.Store
+	// The embedded store's shard count, so that accounts keep their shards after a migration to an external database.
+	Shards int
 	Peers  Peers // may be nil
-	// OnReady, if set, learns of this node's commits after which a message may be due earlier. It must not block.
+	// OnReady, if set, is called after each commit on this node that may make a message available sooner. It must not
+	// block.
 	OnReady func(arn string)
 
 	mu      sync.Mutex
@@ -44,13 +46,13 @@ type Store struct {
 	lounges map[string]*lounge // keyed by ARN
 }
 
-// lane holds the requests of an account that are in progress. The caller of the first one commits for all.
+// lane queues one account's requests for group commit. The first request's goroutine leads, and commits for the others.
 type lane struct{ calls []*call }
 
 type call struct {
 	*Request
 	began    time.Time
-	lead     chan bool // receives true if the call has become the first, and false if it is done
+	lead     chan bool // receives true if the call has become the leader, and false if it is done
 	response *Response
 	err      error
 }
@@ -100,7 +102,7 @@ func (s *Store) Apply(r *Request) (*Response, error) {
 	return c.response, c.err
 }
 
-// lead completes the first calls of a lane, and passes the lane on, even after a panic.
+// lead commits the calls at the front of a lane, and then makes the next waiting call the leader, even after a panic.
 func (s *Store) lead(owner string, l *lane) {
 	s.mu.Lock()
 	group, done := l.calls, 1
@@ -123,7 +125,8 @@ func (s *Store) lead(owner string, l *lane) {
 	}
 	n, err := s.commit(group)
 	if n > 1 && (errors.Is(err, kv.ErrNoSpace) || errors.Is(err, controlstore.ErrMalformed)) {
-		n, err = s.commit(group[:1]) // a full disk still takes deletions, and damage concerns one spool
+		// Retry alone: a full disk still accepts deletions, and corruption affects only one spool.
+		n, err = s.commit(group[:1])
 	}
 	done = max(n, 1)
 	for _, c := range group[:done] {
@@ -162,7 +165,8 @@ func (s *Store) commit(group []*call) (n int, _ error) {
 	}
 }
 
-// reserveFor lets consumers drain a queue on a full disk. The contexts of the calls do not reach their shared commit.
+// reserveFor returns how much of the reserved disk space a group commit may use, so that consumers can drain a queue on
+// a full disk. It goes by request type, because the shared commit does not see the callers' contexts.
 func reserveFor(group []*call) kv.Reserve {
 	reserve := kv.ReserveAll
 	for _, c := range group {
@@ -186,7 +190,7 @@ func (s *Store) announce(arns []string) {
 	}
 }
 
-// Meter returns the meter of the bytes that an account has in a service.
+// Meter returns a quota.Meter for an account's stored message bytes in a service.
 func (s *Store) Meter(service Service) quota.Meter {
 	return func(ctx context.Context, account string) (used int64, err error) {
 		err = kv.Read(ctx, s.KV, s.shardOf(account), func(v kv.View) error {

@@ -20,7 +20,7 @@ type lounge struct {
 	// Guarded by Store.mu:
 	polls      int
 	wakes      uint64
-	quietUntil time.Time // a receive would find nothing before
+	quietUntil time.Time // until this time, a receive would find nothing
 }
 
 // Wake wakes the long polls on the given queues, so that they check for messages.
@@ -38,7 +38,8 @@ func (s *Store) Wake(arns []string) {
 	}
 }
 
-// count adds to the polls of a queue.
+// count adjusts a queue's number of long polls by polls and returns its lounge, which is dropped when the number
+// reaches zero.
 func (s *Store) count(arn string, polls int) *lounge {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -40,7 +40,7 @@ func eachBooleanWord(n *yaml.Node, visit func(n *yaml.Node, value bool)) {
 	}
 }
 
-// apply converts a syntax tree of the YAML library, which follows YAML 1.2.
+// apply retags the boolean words in a syntax tree for dialect d. The YAML library itself follows YAML 1.2.
 func (d Dialect) apply(root *yaml.Node) {
 	if d == YAML11 {
 		eachBooleanWord(root, func(n *yaml.Node, value bool) { n.Tag, n.Value = "!!bool", strconv.FormatBool(value) })

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// usage holds all functions, each with the message for invalid arguments.
+// usage maps each supported intrinsic function to its error message for invalid arguments.
 var usage = map[string]string{
 	"Ref":        "every Ref object must have a single String value.",
 	"Fn::Base64": "every Fn::Base64 object must have a String-typed value.",
@@ -57,7 +57,7 @@ func misused(function string) error {
 
 // call applies a function to an argument that has not been evaluated.
 func (s *Scope) call(name string, argument any) (any, error) {
-	switch name { // these need only some of their arguments
+	switch name { // these evaluate their own arguments
 	case "Fn::If":
 		return s.choose(List(argument))
 	case "Fn::Select":
@@ -106,7 +106,7 @@ func (s *Scope) callWithText(name, text string) (any, error) {
 	return nil, misused(name)
 }
 
-// texts returns the texts of the scalars with which a list begins.
+// texts returns the leading scalars of list as strings, stopping at the first non-scalar.
 func texts(list []any) (out []string) {
 	for _, item := range list {
 		text, ok := Scalar(item)
@@ -180,6 +180,7 @@ func subset(some, all any) bool {
 	return true
 }
 
+// choose implements Fn::If. It evaluates only the selected branch.
 func (s *Scope) choose(args []any) (any, error) {
 	if len(args) != 3 {
 		return nil, misused("Fn::If")
@@ -219,7 +220,7 @@ func (s *Scope) selectItem(args []any) (any, error) {
 	}
 }
 
-// evalInPlace is like eval, but AWS::NoValue keeps its place in a list that is written out.
+// evalInPlace is like eval, but AWS::NoValue keeps its place in a literal list.
 func (s *Scope) evalInPlace(v any) (_ any, err error) {
 	written, ok := v.([]any)
 	if !ok {
@@ -271,6 +272,7 @@ func (s *Scope) findInMap(path []string, options []any) (any, error) {
 	return nil, Invalid("Template error: Unable to get mapping for %.256s", strings.Join(path, "::"))
 }
 
+// substitute implements Fn::Sub.
 func (s *Scope) substitute(args []any) (any, error) {
 	text := texts(args)
 	if len(text) != 1 || len(args) > 2 {

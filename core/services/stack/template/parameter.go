@@ -23,8 +23,8 @@ func (t *Template) Parameter(name string) Parameter {
 // ParameterType is the parsed type of a parameter.
 type ParameterType struct {
 	Item    string // "String", "Number", or a type such as "AWS::EC2::VPC::Id"
-	List    bool   // the value has items between commas
-	FromSSM bool   // the given value names the parameter of Parameter Store that has the value
+	List    bool   // the value is a comma-separated list
+	FromSSM bool   // the given value is the name of an SSM parameter that holds the real value
 }
 
 // Type returns the type of the parameter.
@@ -89,8 +89,8 @@ func (t *Template) checkParameter(parameter string, p Object) error {
 	return nil
 }
 
-// Check returns an error if a given value breaks a constraint. The error does not show the value. steps counts the
-// work of the patterns of all parameters of a template.
+// Check returns an error if a given value breaks a constraint. The error does not show the value. steps accumulates the
+// cost of AllowedPattern matching across the template's parameters.
 func (p Parameter) Check(name, text string, steps *int) error {
 	if len(text) > maxParameterBytes {
 		return Invalid("Parameter '%s' must contain at most %d bytes", name, maxParameterBytes)

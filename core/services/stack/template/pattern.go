@@ -38,7 +38,7 @@ var (
 	javaCodePoint   = regexp.MustCompile(`\\u([0-9A-Fa-f]{4})`)
 )
 
-// compilePattern returns a pattern for whole values. The empty pattern matches all values.
+// compilePattern compiles an AllowedPattern, anchored to match the whole value. The empty pattern matches all values.
 func compilePattern(text string, steps *int) (*pattern, error) {
 	tooLarge := &syntax.Error{Code: syntax.ErrLarge, Expr: text}
 	if len(text) > maxPatternBytes {
@@ -107,8 +107,8 @@ func (p *pattern) matches(value string) bool {
 	return p.run(p.program, append(append([]rune{-1}, []rune(value)...), -1), 1)
 }
 
-// run reports whether a program matches from a position on. The text has -1 at both ends. It follows all alternatives
-// together, as package regexp does.
+// run reports whether program matches text starting at index at. text has a -1 sentinel at both ends. Like package
+// regexp, it simulates the NFA instead of backtracking.
 func (p *pattern) run(program *syntax.Prog, text []rune, at int) bool {
 	*p.steps += len(program.Inst)
 	seenAt := make([]int, len(program.Inst))

@@ -33,7 +33,7 @@ func errAssembledReference() error {
 		referenceStart)
 }
 
-// concatenate joins texts, unless that starts a dynamic reference which none of them has.
+// concatenate joins parts. It fails if that forms a referenceStart across a boundary between parts.
 func concatenate(parts []string) (any, error) {
 	text := strings.Join(parts, "")
 	if countReferences(text) > countReferences(parts...) {
@@ -66,7 +66,7 @@ func joinLiterals(argument any) any {
 	return []any{args[0], joined}
 }
 
-// resolvePlain resolves the references to plain parameters of Parameter Store.
+// resolvePlain resolves {{resolve:ssm:...}} references, and leaves references to secrets unchanged.
 func (s *Scope) resolvePlain(v any) (any, error) {
 	return Resolve(v, func(service, key string) (any, error) {
 		if service != "ssm" {

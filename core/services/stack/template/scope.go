@@ -20,8 +20,8 @@ type Scope struct {
 	Values Object
 	// Attribute returns an attribute of a resource, or its Ref for the attribute "". If nil, all are Unknown.
 	Attribute func(resource, attribute string) (any, error)
-	// Lookup returns what a function finds outside the template. If nil, the result is Unknown. The functions and
-	// their arguments are:
+	// Lookup resolves the functions that need data from outside the template. If nil, the result is Unknown. The
+	// functions and their arguments are:
 	//
 	//	Fn::GetAZs          region, which may be empty
 	//	Fn::ImportValue     name of the export
@@ -30,7 +30,7 @@ type Scope struct {
 	//	Fn::ValueOf         type of parameters, id, attribute
 	//	ssm                 name of a parameter, perhaps with :VERSION
 	Lookup func(function string, args ...string) (any, error)
-	// Used, if set, is told each parameter and each resource that an evaluation reads.
+	// Used, if set, is called for each parameter and each resource that an evaluation reads.
 	Used func(name, attribute string)
 	// Mask makes the secret parameters Hidden. By default, these are the parameters with NoEcho.
 	Mask   bool
@@ -40,7 +40,7 @@ type Scope struct {
 	conditions map[string]*bool
 	left       allowance
 	depth      int
-	readSecret bool // in the condition or the assertion that is being evaluated
+	readSecret bool // whether the current condition or assertion has read a secret parameter
 }
 
 // NewScope returns a scope with the values of the parameters and pseudo parameters.
@@ -96,7 +96,7 @@ func (s *Scope) Condition(name string) (bool, error) {
 	return value, nil
 }
 
-// SecretFailure returns the error that replaces one which may quote a secret.
+// SecretFailure returns a generic error to use in place of one that might quote a secret.
 func SecretFailure() error {
 	return Invalid("Template error: a function has failed on a value with NoEcho.")
 }

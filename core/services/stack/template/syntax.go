@@ -45,7 +45,7 @@ func parseSyntax(body string) (*yaml.Node, error) {
 	return document.Content[0], nil
 }
 
-// jsonReader turns valid JSON into YAML's nodes, which have lines. YAML's parser refuses some valid JSON.
+// jsonReader turns valid JSON into yaml.Nodes, which carry line numbers. YAML's parser refuses some valid JSON.
 type jsonReader struct {
 	*json.Decoder
 	body         string

@@ -142,7 +142,8 @@ func (t *Template) checkResource(name string, r Object) error {
 	return nil
 }
 
-// isShortScalar checks the fields that are read again at each use of their declaration. It accepts nil.
+// isShortScalar reports whether v is nil or a scalar of at most 255 bytes. It bounds fields that are reread at each use
+// of their declaration.
 func isShortScalar(v any) bool {
 	text, ok := Scalar(v)
 	return v == nil || ok && len(text) <= 255
@@ -217,7 +218,7 @@ type Problem struct {
 // maxProblems is how many problems an error names.
 const maxProblems = 200
 
-// UnknownFunctions returns the functions that do not exist, within the value at a path.
+// UnknownFunctions returns a problem for each unsupported intrinsic function under path.
 func (t *Template) UnknownFunctions(path ...string) (problems []Problem) {
 	walk(Member(t.Root, path...), path, func(v any, path []string) {
 		if name, _ := callOf(v); name != "" && usage[name] == "" && len(problems) <= maxProblems {

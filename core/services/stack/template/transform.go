@@ -44,8 +44,8 @@ func transformName(transform any) string {
 	return Text(Member(transform, "Name"))
 }
 
-// Expand returns the template with the snippets of AWS::Include and the loops of Fn::ForEach written out. read returns
-// the object at a URL of S3. The other functions of AWS::LanguageExtensions need no transform here.
+// Expand returns the template with its AWS::Include snippets inlined and its Fn::ForEach loops unrolled. read fetches
+// the object at an S3 URL. The other functions of AWS::LanguageExtensions need no transform here.
 func (s *Scope) Expand(read func(url string) (string, error)) (*Template, error) {
 	root := maps.Clone(s.Root)
 	delete(root, "Transform")
@@ -75,12 +75,12 @@ type expander struct {
 var (
 	loopVariable    = regexp.MustCompile(`[$&]\{[A-Za-z0-9]+\}`)
 	notAlphanumeric = regexp.MustCompile(`[^A-Za-z0-9]`)
-	// The items of a loop become template text. But a parameter may hold other people's data, from Parameter Store or
-	// through a parent stack.
+	// startsSyntax matches text that could begin a variable or a dynamic reference. Loop items become template text,
+	// and may come from a parameter that holds untrusted data from Parameter Store or a parent stack.
 	startsSyntax = regexp.MustCompile(`[${](\{|$)`)
 )
 
-// bind replaces ${NAME} and &{NAME} by the values of the variables of loops.
+// bind substitutes Fn::ForEach loop variables for ${NAME} and &{NAME} in text.
 func (e *expander) bind(text string, variables map[string]string) (string, error) {
 	e.left -= allowance(len(text))
 	references := countReferences(text)
@@ -146,7 +146,8 @@ func (e *expander) expand(v any, variables map[string]string, depth int) (any, e
 	return out, nil
 }
 
-// expandMember returns the objects whose fields replace a field.
+// expandMember expands one field of an object into the objects to merge in its place: one per Fn::ForEach iteration or
+// included snippet, or else just the field itself.
 func (e *expander) expandMember(name string, v any, variables map[string]string, depth int) (parts []any, _ error) {
 	if strings.HasPrefix(name, "Fn::ForEach::") {
 		e.left -= allowance(len(name) + Size(v))

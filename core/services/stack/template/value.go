@@ -23,10 +23,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Object is a value with fields.
+// Object is a JSON object or a YAML mapping.
 type Object = map[string]any
 
-// Opaque represents a value that cannot or may not be shown. A function of an opaque value is opaque.
+// Opaque represents a value that is not yet known, or is masked as a secret. A function of an opaque value is opaque.
 type Opaque string
 
 // The opaque values, as AWS spells them.
@@ -123,7 +123,7 @@ func OpaqueIn(v any) (found Opaque) {
 	return found
 }
 
-// Size returns about the bytes that a value takes in JSON.
+// Size estimates the length of a value's JSON encoding.
 func Size(v any) int {
 	size := 4
 	switch v := v.(type) {
@@ -164,8 +164,8 @@ func Names[V any](all ...map[string]V) (names []string) {
 	return slices.Compact(names)
 }
 
-// mapChildren returns a copy of an object or a list with the results of f. It omits results that are nil, and returns a
-// scalar unchanged.
+// mapChildren returns a copy of an object or a list with f applied to each child. It omits results that are nil, and
+// returns a scalar unchanged.
 func mapChildren(v any, f func(any) (any, error)) (any, error) {
 	switch v := v.(type) {
 	case Object:

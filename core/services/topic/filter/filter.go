@@ -14,11 +14,12 @@ const maxBytes, maxKeys, maxCombinations, maxDepth = 10 << 10, 5, 150, 32
 
 type object = map[string]any
 
-// Policy matches a value of JSON if all its parts do.
+// Policy is a node of a parsed filter policy. It matches a JSON value if all its members, and one of its alternatives
+// if it has any, match.
 type Policy struct {
 	members      map[string]*Policy
 	alternatives []*Policy // alternatives of $or
-	// A leaf has only these. One of its tests must pass, unless the value is absent.
+	// A leaf sets only these fields. A present value must pass one of tests. A missing value matches if absent is set.
 	tests  []test
 	absent bool
 }
@@ -107,7 +108,8 @@ func nest(document object) {
 	}
 }
 
-// complexity counts as AWS does: the values of a leaf times its level, multiplied over keys and added over $or.
+// complexity counts a policy's leaf keys and value combinations as AWS does. A leaf counts its values times its nesting
+// level. Counts multiply across keys, and add across $or.
 func (p *Policy) complexity(level int) (leaves, combinations int) {
 	if p.tests != nil {
 		return 1, len(p.tests) * level
@@ -127,8 +129,8 @@ func (p *Policy) complexity(level int) (leaves, combinations int) {
 // missing represents a member that a message lacks.
 type missing struct{}
 
-// Match reports whether a decoded JSON value matches. It takes its work from steps. The
-// result counts only if steps is not negative afterwards.
+// Match reports whether a decoded JSON value matches. It deducts its cost from the work budget *steps. The result is
+// valid only if steps is not negative afterwards.
 func (p *Policy) Match(value any, steps *int) bool {
 	if *steps -= 8; *steps < 0 {
 		return false

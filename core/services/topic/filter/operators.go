@@ -14,7 +14,7 @@ var operators = []string{
 	"anything-but", "cidr", "equals-ignore-case", "exists", "numeric", "prefix", "suffix", "wildcard",
 }
 
-// isTest reports whether an item of a list is a test, and so no alternative of $or.
+// isTest reports whether an item of a list is a test, rather than an alternative of $or.
 func isTest(item any) bool {
 	o, ok := item.(object)
 	return !ok || slices.ContainsFunc(operators, func(name string) bool { return o[name] != nil })

@@ -8,11 +8,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/meter"
 )
 
-// rememberedIDs is how many records of a sender are recognized when they come again. A sender repeats only its last
+// rememberedIDs is how many record IDs are kept per sender to detect duplicates. A sender retries only its last
 // delivery.
 const rememberedIDs = 16 * meter.MaxDelivery
 
-// apply enters a record of the inbox.
+// apply posts one usage record from the inbox to the ledger.
 func (t *tx) apply(r *meter.Record) error {
 	for _, c := range r.Changes {
 		if err := t.applyChange(c, t.within(r.At)); err != nil {
@@ -41,7 +41,8 @@ func (t *tx) apply(r *meter.Record) error {
 // within returns the nearest time that is neither in a closed month nor in the future.
 func (t *tx) within(at int64) int64 { return max(min(at, t.now), t.head.Closed) }
 
-// settle writes the usage of a resource before a time to its sheets, and returns the state for changes.
+// settle writes a resource's usage up to at to its daily usage rows (sheets), and returns its state for the caller to
+// modify.
 func (t *tx) settle(r meter.Resource, at int64) *state {
 	key := stateKey(r)
 	s, _ := load[state](t, key)
@@ -62,10 +63,11 @@ func (s *state) addLevel(usageType string, n int64) {
 	}
 }
 
-// unused reports whether the resource is gone. Its state stays for some time, for the counts that are on their way.
+// unused reports whether the resource is gone. Its state stays for some time, for counts that are still in flight.
 func (s *state) unused() bool { return s.Rows == 0 && len(s.Levels) == 0 }
 
-// applyChange replaces the reading of a row.
+// applyChange replaces the stored reading of a control shard row, that is, the metered levels and tags derived from
+// that row.
 func (t *tx) applyChange(c meter.Change, at int64) error {
 	key := append([]byte(readingPrefix), c.Row...)
 	old, existed := load[meter.Reading](t, key)
@@ -89,6 +91,8 @@ func (t *tx) applyChange(c meter.Change, at int64) error {
 	return nil
 }
 
+// removeReading subtracts a reading from its resource's state as of at. replaced means that a new reading for the same
+// resource follows. A reading without an account stands for a host outage.
 func (t *tx) removeReading(r *meter.Reading, at int64, replaced bool) {
 	if r.Resource.Account == "" { // the host is back
 		if times := t.lost[r.Host]; len(times) > 0 {
@@ -158,7 +162,7 @@ func (t *tx) setTags(r meter.Resource, s *state, tags string) {
 	}
 }
 
-// applyDelta changes a level from a time on. Deltas may come in any order.
+// applyDelta adjusts a level (a gauge, such as stored bytes) from a.At onward. Deltas may come in any order.
 func (t *tx) applyDelta(a meter.Amount) {
 	at := t.within(a.At)
 	s := t.settle(a.Resource, at)
@@ -166,7 +170,7 @@ func (t *tx) applyDelta(a meter.Amount) {
 	s.addLevel(a.Type, a.N)
 }
 
-// applyCount gives a count to the account as a whole unless the account has the resource.
+// applyCount adds an event count to its resource's usage, or to the account as a whole if the resource is unknown.
 func (t *tx) applyCount(a meter.Amount) {
 	s, exists := load[state](t, stateKey(a.Resource))
 	if !exists {

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Accept puts the counts of a node into the inbox. It is idempotent.
+// Accept adds a node's usage counts to the inbox, the queue of records not yet posted to the ledger. It is idempotent.
 func (l *Ledger) Accept(ctx context.Context, node string, records []meter.Record) error {
 	var b kv.Batch
 	for _, r := range records {
@@ -26,7 +26,7 @@ func (l *Ledger) Accept(ctx context.Context, node string, records []meter.Record
 	return err
 }
 
-// Collect enters all that has happened before the current second.
+// Collect posts all usage from before the current second to the ledger.
 func (l *Ledger) Collect(ctx context.Context) error {
 	p, err := l.begin(ctx)
 	if err != nil {
@@ -41,7 +41,7 @@ func (p *pass) collect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The control shard is listed last and entered first, so the resources of all deltas and counts are known.
+	// The control shard is listed last and posted first, so the resources of all deltas and counts are known.
 	shards = append([]kv.Shard{kv.Control}, shards...)
 	inboxes := make([][][]byte, len(shards))
 	for i, shard := range slices.Backward(shards) {
@@ -64,15 +64,15 @@ func (p *pass) collect(ctx context.Context) error {
 	return p.setHead(ctx, func(h *Head) { h.Through = max(h.Through, through) })
 }
 
-// busyShards returns the index shards in which deltas or records may wait.
+// busyShards returns the index shards that may hold pending delta counters or inbox records.
 func (p *pass) busyShards(ctx context.Context) ([]kv.Shard, error) {
 	return kv.Occupied(ctx, p.Store, kv.IndexShards(p.Store), kv.ScanOptions{
 		Lower: []byte(meter.DeltaPrefix), Upper: below(meter.InboxPrefix).Upper,
 	})
 }
 
-// sealDeltas replaces the counters of past seconds by records, which nobody changes. So it does with those of a clock
-// that was far ahead.
+// sealDeltas converts the per-second delta counters of past seconds into immutable inbox records. It also converts
+// counters dated over an hour ahead, which a wrong clock has written.
 func (p *pass) sealDeltas(ctx context.Context, shard kv.Shard, before int64) error {
 	if shard == kv.Control {
 		return nil
@@ -122,7 +122,7 @@ func (p *pass) sealPage(ctx context.Context, shard kv.Shard, bounds kv.ScanOptio
 	}
 }
 
-// listInbox returns the keys of a shard's records in the order in which they are to be entered.
+// listInbox returns the keys of a shard's inbox records in the order in which they must be posted.
 func (p *pass) listInbox(ctx context.Context, shard kv.Shard) (all [][]byte, err error) {
 	revisions := map[string]kv.Index{}
 	for bounds := below(meter.InboxPrefix); bounds.Lower != nil && err == nil; {
@@ -141,7 +141,7 @@ func (p *pass) listInbox(ctx context.Context, shard kv.Shard) (all [][]byte, err
 	return all, err
 }
 
-// take enters the first of some records in one commit, and returns their number.
+// take posts as many of the waiting inbox records as fit in one commit, in order, and returns how many it posted.
 func (p *pass) take(ctx context.Context, shard kv.Shard, waiting [][]byte) (n int, _ error) {
 	var values [][]byte
 	err := kv.Read(ctx, p.Store, shard, func(v kv.View) error {

@@ -1,12 +1,13 @@
-// Package ledger turns the inbox of package meter into the usage of each resource and hour, and keeps that.
+// Package ledger aggregates the usage records that package meter queues (the inbox) into hourly usage per resource, and
+// stores the result.
 //
 // # Example
 //
-// An instance starts at 10:20. The ledger notes its level and the time in the instance's state, and writes nothing more
-// while the instance runs: a reader adds the time since then. The instance stops two days later. The ledger now writes
-// that time to sheets, as five lines: the rest of the first hour, the rest of the first day, the whole day, the hours
-// of the last day, and the last minutes. So work and storage grow with the number of changes, not with the number of
-// resources.
+// An instance starts at 10:20. The ledger records its level (the quantity in use) and the time in the instance's state
+// row, and writes nothing more while the instance runs: a reader adds the time since then. The instance stops two days
+// later. The ledger now writes that time to per-day rows (sheets), as five entries (lines): the rest of the first hour,
+// the rest of the first day, the whole day, the hours of the last day, and the last minutes. So work and storage grow
+// with the number of changes, not with the number of resources.
 //
 // # Guarantees
 //
@@ -14,7 +15,7 @@
 //     next step deletes them before it reads more. Every commit is conditional on that row, so only one of two
 //     competing coordinators succeeds.
 //   - The changes of the control shard apply in the order of their commits, whatever the clocks of the nodes say.
-//   - No amount before [Head.Closed] changes. What arrives later counts from that time on.
+//   - No amount before [Head.Closed] changes. Late usage is booked at that time instead.
 //   - Once a day, the states are reconciled with the resources' own rows. That adds the resources which are older than
 //     the ledger, and corrects what a restore or a repair has changed.
 //
@@ -32,5 +33,5 @@
 //
 // # Out of scope
 //
-// What a usage type means, any price, and who may see what.
+// The meaning of usage types, prices, and authorization.
 package ledger

@@ -34,16 +34,16 @@ const (
 const (
 	Hour = 3600
 	Day  = 24 * Hour
-	// HourlyFor is how long the hours of a day are kept.
+	// HourlyFor is how long usage is kept at hourly resolution.
 	HourlyFor = 14 * Day
 )
 
-// Quota limits what the ledger keeps about an account for each month. Further usage counts for the account as a whole,
+// Quota limits the bytes that the ledger stores per account and month. Further usage counts for the account as a whole,
 // without resources and tags.
 var Quota = quota.Define(quota.Spec{Name: "usage-bytes", Default: 1 << 30})
 
-// Ledger needs all of its fields. It has no state, and any number of processes may use it at once. A call that another
-// call has overtaken returns kv.ErrConditionFailed.
+// Ledger stores hourly usage per resource. All fields are required. It keeps no state in memory, so any number of
+// processes may use it at once. A call that loses a race returns kv.ErrConditionFailed.
 type Ledger struct {
 	Store  kv.Store // with the control shard and the index shards
 	Meters []meter.Meter
@@ -52,13 +52,13 @@ type Ledger struct {
 	Logger *slog.Logger
 }
 
-// MonthOf returns the beginning of the month that is some months after that of a time.
+// MonthOf returns the start of the UTC month that contains at, shifted by later months.
 func MonthOf(at int64, later int) int64 {
 	year, month, _ := time.Unix(at, 0).UTC().Date()
 	return time.Date(year, month+time.Month(later), 1, 0, 0, 0, 0, time.UTC).Unix()
 }
 
-// DayOf returns the beginning of the day of a time.
+// DayOf returns the start of the UTC day that contains at.
 func DayOf(at int64) int64 { return at - at%Day }
 
 func stateKey(r meter.Resource) []byte { return r.AppendKey([]byte(statePrefix)) }
@@ -71,7 +71,7 @@ func sheetKey(r meter.Resource, day int64) []byte {
 	return append(r.AppendKey(monthKey(sheetPrefix, day)), byte((day-MonthOf(day, 0))/Day))
 }
 
-// dayOfSheet returns the day in the key of a sheet.
+// dayOfSheet returns the day in the key of a sheet (a resource's usage row for one day).
 func dayOfSheet(key []byte) int64 {
 	d := keys.Decode(key[len(sheetPrefix):])
 	return int64(d.Uint64()) + int64(key[len(key)-1])*Day
@@ -101,7 +101,8 @@ func get(v kv.View, key []byte, record msgp.Unmarshaler) (kv.Index, error) {
 	return value.Revision, nil
 }
 
-// scan calls row for the rows within the bounds until row returns false. next is the key of the first row that is left.
+// scan calls row for the rows within the bounds until row returns false. next is the key of the first unvisited row, or
+// nil.
 func scan(v kv.View, bounds kv.ScanOptions, row func(kv.Iterator) (bool, error)) (next []byte, err error) {
 	if bytes.Compare(bounds.Lower, bounds.Upper) >= 0 {
 		return nil, nil
@@ -140,7 +141,7 @@ func readOutages(v kv.View) (map[string]outages, error) {
 	return all, err
 }
 
-// Used is the meter of [Quota].
+// Used returns an account's usage of [Quota] in the current month.
 func (l *Ledger) Used(ctx context.Context, account string) (n int64, err error) {
 	err = kv.Read(ctx, l.Store, Shard, func(v kv.View) error {
 		n, err = controlstore.Counter(v, append(monthKey(bytesPrefix, l.now()), account...))

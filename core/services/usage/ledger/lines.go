@@ -6,16 +6,17 @@ import (
 )
 
 const (
-	// maxLevel is the largest level of one line, so that the amount of an hour fits into an int64.
+	// maxLevel is the largest level (quantity in use) that one ledger line can carry, so that level times the seconds
+	// in an hour fits in an int64.
 	maxLevel = 1 << 50
-	// maxSpan is the longest time that counts at once. Only a clock that was wrong by years makes a longer one.
+	// maxSpan is the longest interval that is accrued at once. Only a clock that was wrong by years makes a longer one.
 	maxSpan = 400 * Day
 )
 
-// writeLine is what receives the lines of a resource.
+// writeLine receives a resource's usage entries (lines), each with the day on which it starts.
 type writeLine func(day int64, usageType string, l line)
 
-// tagsOn returns the tags that hold for a day.
+// tagsOn returns the tags in effect on a day.
 func (s *state) tagsOn(day int64) string {
 	if day < s.Tagged {
 		return s.FormerTags
@@ -23,7 +24,7 @@ func (s *state) tagsOn(day int64) string {
 	return s.Tags
 }
 
-// accrue writes the lines for the state's levels between two times, without the times in which its host was lost.
+// accrue writes the usage of the state's levels over [from, to), excluding outages of its host.
 func (s *state) accrue(from, to int64, lost outages, write writeLine) {
 	for _, o := range append(slices.Clip(lost), outage{to, to}) {
 		for usageType, level := range s.Levels {
@@ -33,7 +34,8 @@ func (s *state) accrue(from, to int64, lost outages, write writeLine) {
 	}
 }
 
-// spread writes the lines for a level between two times.
+// spread writes the usage of a constant level over [from, to), split into lines for partial hours, whole hours within a
+// day, and whole days within a month.
 func (s *state) spread(usageType string, level, from, to int64, write writeLine) {
 	for from = max(from, to-maxSpan); from < to; {
 		day, end := DayOf(from), int64(0)
@@ -54,7 +56,7 @@ func (s *state) spread(usageType string, level, from, to int64, write writeLine)
 	}
 }
 
-// add adds a line to the last one for the same hours, if the sum fits.
+// add merges l into an existing line for the same hours, or appends it if there is none or the sum would overflow.
 func (s *sheet) add(usageType string, l line) {
 	lines := s.Lines[usageType]
 	for i, old := range slices.Backward(lines) {
@@ -71,7 +73,8 @@ func (s *sheet) add(usageType string, l line) {
 	s.Lines[usageType] = append(lines, l)
 }
 
-// fold moves the amounts of the day's hours into its first hour, and reports whether that has saved any lines.
+// fold downsamples a sheet to daily resolution by moving all amounts into the day's first hour, and reports whether
+// that has saved any lines.
 func (s *sheet) fold() (saved bool) {
 	all := s.Lines
 	s.Lines = nil

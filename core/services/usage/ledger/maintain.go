@@ -17,9 +17,9 @@ const (
 	unusedFor = Day
 )
 
-// Maintain is like Collect, and does the daily work if that is due: it compares the states with the metadata store,
-// closes the months that have ended, folds old hours, and deletes all closed months but the last ones. now must be
-// trusted.
+// Maintain is like Collect, and does the daily work if that is due: it reconciles the ledger with the metadata store,
+// closes the months that have ended, downsamples old hourly data, and deletes all but the last keepMonths closed
+// months. now must come from a trusted clock.
 func (l *Ledger) Maintain(ctx context.Context, now int64, keepMonths int) error {
 	p, err := l.begin(ctx)
 	if err == nil {
@@ -44,7 +44,8 @@ func (l *Ledger) Maintain(ctx context.Context, now int64, keepMonths int) error 
 	return p.setHead(ctx, func(h *Head) { h.Surveyed = now })
 }
 
-// closeMonths writes all usage before a month to sheets, and deletes the states and outages that are no longer needed.
+// closeMonths closes the months that precede before. It writes their accrued usage to the daily rows (sheets), and
+// deletes the states and outages that are no longer needed.
 func (p *pass) closeMonths(ctx context.Context, before int64) error {
 	err := p.rewrite(ctx, below(statePrefix), func(t *tx, it kv.Iterator) error {
 		var s state
@@ -70,7 +71,7 @@ func (p *pass) closeMonths(ctx context.Context, before int64) error {
 	})
 }
 
-// fold folds the hours of the days before a day.
+// fold downsamples the days that precede before from hourly to daily resolution.
 func (p *pass) fold(ctx context.Context, before int64) error {
 	months := kv.ScanOptions{
 		Lower: monthKey(sheetPrefix, p.head.Folded), Upper: keys.PrefixEnd(monthKey(sheetPrefix, before-1)),
@@ -91,7 +92,7 @@ func (p *pass) fold(ctx context.Context, before int64) error {
 	return p.setHead(ctx, func(h *Head) { h.Folded = max(h.Folded, before) })
 }
 
-// expire deletes the months before a month. Readers ignore them from the first commit on.
+// expire deletes the months that precede before. Readers ignore them from the first commit on.
 func (p *pass) expire(ctx context.Context, before int64) error {
 	if err := p.setHead(ctx, func(h *Head) { h.Expired = max(h.Expired, before) }); err != nil {
 		return err
@@ -106,8 +107,8 @@ func (p *pass) expire(ctx context.Context, before int64) error {
 	return nil
 }
 
-// Rewind ends ErrAhead. It deletes the usage from the current hour on, and opens the current month if that was closed.
-// Without ErrAhead, Rewind changes nothing and returns false.
+// Rewind recovers from ErrAhead. It deletes the usage from the current hour on, and opens the current month if that was
+// closed. Without ErrAhead, Rewind changes nothing and returns false.
 func (l *Ledger) Rewind(ctx context.Context) (wasAhead bool, _ error) {
 	p, err := l.begin(ctx)
 	if !errors.Is(err, ErrAhead) {

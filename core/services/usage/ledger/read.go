@@ -14,14 +14,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Usage is what a resource has used of a type in a period. Amounts are counts, or levels times seconds.
+// Usage is one resource's usage of one usage type in a period. Amounts are event counts, or a level (such as stored
+// bytes) times seconds.
 type Usage struct {
 	meter.Resource
 	Type       string
 	Tags       string // a JSON object, or empty
 	Start, End int64
-	// The amounts from the beginning of the month up to Start and up to End, which differ. Rounding
-	// these two and not their difference lets the parts of a month add up to the whole, however the month is divided.
+	// Before and After are the month-to-date totals at Start and End; they always differ. Rounding these instead of
+	// their difference makes the parts of a month add up to the whole, however it is divided.
 	Before, After *big.Int
 }
 
@@ -31,7 +32,7 @@ func (u *Usage) TagMap() (tags map[string]string) {
 	return tags
 }
 
-// history holds the sheets of a resource in a month, by day.
+// history holds a resource's daily usage rows (sheets) for one month, keyed by day.
 type history struct {
 	meter.Resource
 	sheets map[int64]*sheet
@@ -153,7 +154,7 @@ func (h *history) divide(cuts []int64, found func(*Usage) error) error {
 	return nil
 }
 
-// sumsUpTo returns the amount of a usage type before each of some times.
+// sumsUpTo returns the month-to-date total of a usage type at each time in cuts.
 func (h *history) sumsUpTo(cuts []int64, usageType string) []big.Int {
 	sums := make([]big.Int, len(cuts))
 	var amount, hours, product big.Int

@@ -5,39 +5,40 @@ package ledger
 //msgp:limit arrays:1048576 maps:4096
 //msgp:tuple line outage
 
-// Head describes how far the ledger has come.
+// Head is the ledger's progress record. Its times are Unix seconds.
 type Head struct {
 	Began    int64 `msg:"b"`
-	Through  int64 `msg:"t"` // what has happened before this time is in the ledger
+	Through  int64 `msg:"t"` // all usage before this time is in the ledger
 	Closed   int64 `msg:"c"` // the beginning of the first open month
-	Folded   int64 `msg:"f"` // earlier days have no hours
+	Folded   int64 `msg:"f"` // earlier days have only daily resolution
 	Expired  int64 `msg:"e"` // earlier months are deleted
 	Surveyed int64 `msg:"s"` // when the daily work was last completed
 
-	// The records that the last commit has taken, which may still be in the inbox of a shard.
+	// The shard and keys of the inbox records that the last commit consumed. They may not have been deleted yet.
 	TakenFrom uint16   `msg:"x,omitempty"`
 	Taken     [][]byte `msg:"k,omitempty"`
 }
 
-// state is what a resource uses now.
+// state holds a resource's current levels: the quantity in use for each usage type.
 type state struct {
-	Since  int64            `msg:"s"` // the usage before this time is on sheets
+	Since  int64            `msg:"s"` // usage before this time has been written to sheets
 	Levels map[string]int64 `msg:"l,omitempty"`
 	Host   string           `msg:"h,omitempty"`
-	Rows   int              `msg:"r,omitempty"` // number of rows that have a reading for the resource
+	Rows   int              `msg:"r,omitempty"` // number of metered control shard rows that refer to the resource
 	// Tags hold from the day Tagged on, and FormerTags before that day.
 	Tags       string `msg:"t,omitempty"`
 	Tagged     int64  `msg:"d,omitempty"`
 	FormerTags string `msg:"f,omitempty"`
 }
 
-// sheet holds the lines of a resource that begin on one day.
+// sheet holds a resource's usage entries (lines) that begin on one day.
 type sheet struct {
 	Tags  string            `msg:"t,omitempty"` // at the end of the day; they hold until the resource's next sheet
 	Lines map[string][]line `msg:"l"`           // keyed by usage type
 }
 
-// line is an amount in each of some hours. It lies within a day, or has whole days of one month. Lines add up.
+// line records the same Amount for each of Hours consecutive hours. It lies within one day, or covers whole days of one
+// month. Overlapping lines are summed.
 type line struct {
 	First  int64 // hour of the day
 	Hours  int64

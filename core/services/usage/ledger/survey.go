@@ -13,7 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// survey makes the states agree with the rows that they follow.
+// survey reconciles the ledger's per-resource states with the resources' own metadata rows and stored byte totals
+// (stocks).
 func (p *pass) survey(ctx context.Context) (err error) {
 	for _, m := range p.Meters {
 		for from := []byte(m.Prefix); from != nil; {
@@ -25,8 +26,8 @@ func (p *pass) survey(ctx context.Context) (err error) {
 	if err := p.surveyStocks(ctx); err != nil || p.head.Surveyed != 0 {
 		return err
 	}
-	// A resource that is older than the ledger, and was emptied just before its turn, has looked as if it had always
-	// been empty. Its deltas now make its level negative.
+	// The first survey needs a second pass. A resource that predates the ledger and was emptied just before it was
+	// checked looked as if it had always been empty, so its deltas now make its level negative.
 	shards, err := p.busyShards(ctx)
 	for i := 0; i < len(shards) && err == nil; i++ {
 		err = p.sealDeltas(ctx, shards[i], p.now()+Hour)
@@ -69,8 +70,8 @@ func (p *pass) surveyStocks(ctx context.Context) error {
 	return err
 }
 
-// surveyRows journals those rows of a page whose readings differ from the ledger's, and returns the next page. A
-// reading that is already on its way does no harm by coming twice.
+// surveyRows meters one page of rows, queues the readings that differ from the ledger's, and returns the start of the
+// next page. Queuing a reading twice is harmless.
 func (p *pass) surveyRows(ctx context.Context, m meter.Meter, from []byte) (next []byte, err error) {
 	const page = pageRows / 4
 	bounds := kv.ScanOptions{Lower: from, Upper: below(m.Prefix).Upper}
@@ -112,7 +113,8 @@ func (p *pass) surveyRows(ctx context.Context, m meter.Meter, from []byte) (next
 	return next, err
 }
 
-// journal puts the readings of some rows into the inbox, but for the rows that have changed, and so are there anyway.
+// journal adds the readings of the named rows to the inbox. It skips rows that have changed since, because that change
+// has queued its own reading.
 func (p *pass) journal(ctx context.Context, names []string, rows map[string]kv.Value) error {
 	for len(names) > 0 {
 		var b kv.Batch
@@ -132,7 +134,7 @@ func (p *pass) journal(ctx context.Context, names []string, rows map[string]kv.V
 	return nil
 }
 
-// surveyStock corrects the levels that deltas change, unless they agree with what the resource holds.
+// surveyStock corrects a resource's delta-tracked levels if they differ from the bytes that it actually stores.
 func (p *pass) surveyStock(ctx context.Context, r meter.Resource) error {
 	stock, err := p.Stocks[r.Service](ctx, r)
 	if err != nil {
@@ -179,13 +181,15 @@ func (p *pass) surveyStock(ctx context.Context, r meter.Resource) error {
 	return err
 }
 
-// subtractStock leaves in s what the ledger has too much. It counts the stock's rows only if the totals differ.
+// subtractStock subtracts the actual stored amounts from s, leaving the ledger's excess. It counts the stock's rows
+// only if the totals differ.
 func (p *pass) subtractStock(ctx context.Context, r meter.Resource, stock *meter.Stock, s *state) (err error) {
 	var next []byte
 	found := map[string]int64{}
 	count := func(v kv.View) (err error) {
 		deadline := time.Now().AddDate(1, 0, 0)
-		if kv.DatabaseOf(p.Store) != nil { // what changes between its views may end up in the wrong type
+		// The count spans several views, so concurrent changes may get the wrong usage type.
+		if kv.DatabaseOf(p.Store) != nil {
 			deadline = time.Now().Add(kv.ReadBudget)
 		}
 		next, err = stock.Count(ctx, v, next, deadline, found)
@@ -216,7 +220,7 @@ func (p *pass) subtractStock(ctx context.Context, r meter.Resource, stock *meter
 	return err
 }
 
-// addsUpTo reports whether the levels are a possible division of a total.
+// addsUpTo reports whether the levels are all non-negative and sum to total.
 func (s *state) addsUpTo(total int64) bool {
 	for _, n := range s.Levels {
 		total -= n
@@ -227,7 +231,7 @@ func (s *state) addsUpTo(total int64) bool {
 	return total == 0
 }
 
-// addWaiting adds the deltas of a resource that wait in a shard to a state.
+// addWaiting adds a resource's pending deltas in one shard to the state to.
 func addWaiting(v kv.View, r meter.Resource, to *state) error {
 	add := func(deltas ...meter.Amount) {
 		for _, a := range deltas {

@@ -14,22 +14,23 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// rowOverhead is what a sheet or a state counts for besides its id and its tags.
+// rowOverhead is the bytes charged to Quota for a daily usage row (sheet) or a state row, in addition to its ID and
+// tags.
 const rowOverhead = 256
 
-// pass is a chain of commits, each of which depends on the one before. So whatever the pass has read from the inbox is
-// not in the ledger, unless the pass itself has put it there.
+// pass is a sequence of ledger commits, each conditional on the head revision that the previous one wrote. So no other
+// writer can have posted an inbox record that the pass has read.
 type pass struct {
 	*Ledger
 	head     Head
 	revision kv.Index
 }
 
-// ErrAhead means that the ledger has usage of a time that has not come. See [Ledger.Rewind].
+// ErrAhead means that the ledger has usage dated in the future. See [Ledger.Rewind].
 var ErrAhead = errors.New(`usage was recorded while the clock was ahead; if the clock is right now, run ` +
 	`"aureole usage rewind"`)
 
-// begin returns a pass, also with ErrAhead.
+// begin reads the head and starts a pass. The pass is usable even if the error is ErrAhead.
 func (l *Ledger) begin(ctx context.Context) (*pass, error) {
 	p := &pass{Ledger: l}
 	err := kv.Read(ctx, l.Store, Shard, func(v kv.View) (err error) {
@@ -47,7 +48,7 @@ func (l *Ledger) begin(ctx context.Context) (*pass, error) {
 	return p, err
 }
 
-// deleteTaken deletes from the inbox what the last commit has taken.
+// deleteTaken deletes the inbox records that the last commit consumed.
 func (p *pass) deleteTaken(ctx context.Context) error {
 	if len(p.head.Taken) == 0 {
 		return nil
@@ -133,7 +134,7 @@ type tx struct {
 	rows  map[string]controlstore.Record // to write, by key; nil deletes the row
 	used  map[string]int64               // the counters of Quota, by key
 	lost  map[string]outages             // keyed by host
-	bytes int                            // about those of rows
+	bytes int                            // approximate size of rows
 	err   error
 }
 
@@ -141,7 +142,8 @@ func (t *tx) full() bool {
 	return len(t.rows) >= pageRows || t.bytes >= pageBytes || time.Since(t.began) > kv.ReadBudget
 }
 
-// set writes a row with what record holds at the commit.
+// set stages a row write, or a deletion if record is nil. record is encoded at commit time, so later changes to it are
+// included.
 func (t *tx) set(key []byte, record controlstore.Record) {
 	if record != nil && t.rows[string(key)] != record {
 		t.bytes += len(key) + record.Msgsize()
@@ -182,7 +184,8 @@ func (t *tx) charge(account string, day int64, bytes int) (fits bool) {
 	return fits
 }
 
-// writer returns what adds lines to the sheets of a resource.
+// writer returns a function that adds usage to a resource's sheets. If a new sheet would exceed Quota, the usage goes
+// to the account-wide sheet instead.
 func (t *tx) writer(r meter.Resource, s *state) writeLine {
 	return func(day int64, usageType string, l line) {
 		key := sheetKey(r, day)

@@ -19,18 +19,18 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/meter"
 )
 
-// List holds the prices that hold from a day on, until the day of the next list.
+// List holds the prices in effect from one day until the next list starts.
 type List struct {
 	From     string  `json:"from"`     // YYYY-MM-DD, in UTC
 	Currency string  `json:"currency"` // ISO 4217 code
 	Prices   []Price `json:"prices"`
-	FromLine int     `json:"-"` // the line of From in the text of Parse
+	FromLine int     `json:"-"` // line number of From in the parsed text
 }
 
 // Price is the price of one unit of a usage type.
 type Price struct {
 	Service   string          `json:"service"`   // the code of a meter.Product
-	UsageType string          `json:"usageType"` // with a final "*" for all types that begin so
+	UsageType string          `json:"usageType"` // a trailing "*" matches by prefix
 	Price     decimal.Decimal `json:"price"`
 	Unit      string          `json:"unit"`
 }
@@ -41,7 +41,8 @@ func (l *List) Start() int64 {
 	return day.Unix()
 }
 
-// Of returns the price of a usage type: that of its name, or else that of the longest pattern, or else zero.
+// Of returns the price of a usage type. An exact match wins, then the longest prefix pattern. Without a match the price
+// is zero.
 func (l *List) Of(service, usageType string) (found decimal.Decimal) {
 	longest := -1
 	for _, p := range l.Prices {
@@ -56,10 +57,10 @@ func (l *List) Of(service, usageType string) (found decimal.Decimal) {
 	return found
 }
 
-// Catalog is what a list may name.
+// Catalog holds the services and usage types that a price list may name.
 type Catalog struct {
 	Products      meter.Products
-	InstanceTypes []string // which complete the usage types that end in a colon
+	InstanceTypes []string // suffixes for the usage types that end in a colon
 }
 
 // Units returns the units of the usage types of a service, by their names.

@@ -1,4 +1,4 @@
-// Command diskload measures disks in a guest, past its cache.
+// Command diskload measures disks in a guest, bypassing the page cache.
 //
 //	diskload fill DISK MIB STEP              writes MIB pieces of 1 MiB of random bytes, one every STEP MiB
 //	diskload read|write DISK KIB DEPTH RAW   prints the operations per second of DISK and of RAW, measured in turns until its input ends
@@ -77,6 +77,8 @@ func main() {
 	}
 }
 
+// turns runs op against two disks in alternating 50 ms slices until stdin is closed, then prints each disk's operations
+// per second.
 func turns(op func(int, []byte, int64) (int, error), disks ...int) {
 	size := number(3) << 10
 	p := buffer(size)
@@ -88,7 +90,7 @@ func turns(op func(int, []byte, int64) (int, error), disks ...int) {
 		ended.Store(true)
 	}()
 	for turn := 0; turn%4 != 0 || !ended.Load(); turn++ {
-		n, began := (turn+1)/2%2, time.Now() // A B B A
+		n, began := (turn+1)/2%2, time.Now() // disk order 0, 1, 1, 0
 		var all sync.WaitGroup
 		for range number(4) {
 			all.Go(func() {

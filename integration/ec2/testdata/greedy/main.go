@@ -1,5 +1,4 @@
-// Command greedy runs in a guest and takes all that it can get of its resolver, its metadata service and DHCP, for some
-// seconds.
+// Command greedy runs in a guest and floods the DNS resolver, the metadata service and DHCP for a given duration.
 package main
 
 import (
@@ -39,7 +38,7 @@ func main() {
 			})
 		}
 	}
-	// A query that others have to be asked, and a message of DHCP.
+	// A DNS query that must be forwarded upstream, and a DHCPDISCOVER.
 	query := []byte("\x00\x01\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x04host\x07example\x00\x00\x01\x00\x01")
 	discover := make([]byte, 300)
 	copy(discover, "\x01\x01\x06\x00")
@@ -51,7 +50,7 @@ func main() {
 	fmt.Println(opened.Load(), refused.Load())
 }
 
-// hold opens a connection, says nothing on it, and reports whether it got one.
+// hold keeps an idle connection open until end, and reports whether the server accepted it.
 func hold(to string, end time.Time) bool {
 	c, err := net.DialTimeout("tcp", to, time.Second)
 	if err != nil {

@@ -96,6 +96,6 @@ func take(public, target string) {
 			port++
 			_, _ = flood.WriteToUDP(nil, &net.UDPAddr{IP: net.ParseIP(target), Port: 1024 + port%60_000})
 		}
-		runtime.KeepAlive(connections) // the collector would close them
+		runtime.KeepAlive(connections) // garbage collection would close them
 	}
 }

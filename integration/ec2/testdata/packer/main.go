@@ -1,5 +1,4 @@
-// Command packer-ebs runs Packer's amazon-ebs builder, as Packer's plugin has it, with the template that stands on its
-// standard input.
+// Command packer-ebs runs the amazon-ebs builder from Packer's plugin, with a template read from standard input.
 package main
 
 import (

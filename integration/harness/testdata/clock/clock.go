@@ -1,5 +1,6 @@
-// Package clock lets a test shift the clocks of a server, which no namespace can do while it runs. It replaces the
-// function by which Go's runtime reads them. The harness links it into a binary of its own, on linux/amd64.
+// Package clock lets a test shift the clocks of a server, which time namespaces cannot do for a running process. It
+// replaces the function by which Go's runtime reads them. The harness links it into a binary of its own, on
+// linux/amd64.
 package clock
 
 import (
@@ -19,7 +20,7 @@ var (
 func shifted()
 func addressOfShifted() uintptr
 
-// Follow takes the offsets from a file, whenever a clock is read.
+// Follow maps the named file and applies the offsets in it to every later clock reading.
 func Follow(name string) error {
 	f, err := os.Open(name)
 	if err != nil {

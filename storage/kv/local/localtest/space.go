@@ -11,11 +11,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
-// Tight is a store whose device is short of space while Short is set.
+// Tight wraps a store and simulates low disk space while Short is set.
 type Tight struct {
 	kv.Store
 	Short atomic.Bool
-	judge *local.Store // is always short of space
+	judge *local.Store // a store that is always low on space; its Admit decides which batches pass
 }
 
 // NewTight wraps a store.

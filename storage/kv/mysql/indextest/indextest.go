@@ -1,5 +1,5 @@
-// Package indextest lets the tests of a package run with their index shards in a real MySQL server, which
-// AUREOLE_TEST_INDEX=mysql asks for. It needs the programs of integration/setup.sh, and knows nothing of the rows.
+// Package indextest lets the tests of a package run with their index shards in a real MySQL server, if
+// AUREOLE_TEST_INDEX=mysql is set. It needs the binaries that integration/setup.sh installs.
 package indextest
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/mysql"
 )
 
-// Suite is the tests of a package.
+// Suite runs a package's tests, optionally against MySQL.
 type Suite struct {
 	M      *testing.M
 	server *mysqltest.Server
@@ -44,8 +44,8 @@ func (s *Suite) Run() int {
 	return s.M.Run()
 }
 
-// Store returns embedded, or a store that uses only its control shard. An embedded store that is opened again gets
-// the same database. Closing the result closes embedded.
+// Store returns a store with embedded's control shard and index shards in MySQL, or embedded itself if the suite runs
+// without MySQL. An embedded store that is opened again gets the same database. Closing the result closes embedded.
 func (s *Suite) Store(t testing.TB, embedded kv.Store) kv.Store {
 	t.Helper()
 	if s.server == nil {
@@ -54,7 +54,7 @@ func (s *Suite) Store(t testing.TB, embedded kv.Store) kv.Store {
 	ctx, row := context.Background(), []byte("database")
 	stored, err := embedded.Get(ctx, 1, row)
 	if errors.Is(err, kv.ErrNotFound) {
-		// No certificate is valid on the clock of synctest.
+		// Turn TLS off, because no certificate is valid at synctest's fake time.
 		s.server.Exec(t, "", "ALTER USER aureole REQUIRE NONE")
 		u := testutil.MustGet(url.Parse(s.server.NewDatabase(t)))(t)
 		u.RawQuery = fmt.Sprint("tls=off&connections=", max(s.connections, 2))

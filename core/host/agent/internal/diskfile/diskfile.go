@@ -28,7 +28,7 @@ type Snapshots interface {
 	Restore(ctx context.Context, from *records.Content, disk io.WriterAt) error
 }
 
-// NewTransfers returns the slots for one kind of transfers.
+// NewTransfers returns a concurrency limiter with MaxTransfers slots, for one kind of transfer.
 func NewTransfers() *controller.Turns {
 	return controller.NewTurns(MaxTransfers, controller.SpareSlots)
 }
@@ -40,7 +40,7 @@ type Creator struct {
 	creates, restores *controller.Turns
 }
 
-// NewCreator returns a Creator that makes parallel empty files on a disk at a time.
+// NewCreator returns a Creator for disk. parallel limits how many empty files it creates concurrently.
 func NewCreator(snapshots Snapshots, disk diskspace.Disk, parallel int) *Creator {
 	return &Creator{snapshots, disk, controller.NewTurns(parallel, controller.SpareSlots), NewTransfers()}
 }

@@ -40,7 +40,7 @@ func (d Dir) Images() string { return filepath.Join(string(d), "images") }
 // Warm returns the directory of the warm images.
 func (d Dir) Warm() string { return filepath.Join(string(d), "warm") }
 
-// Fence returns the directory for the socket of the fence's keeper.
+// Fence returns the directory for the socket of the process that runs fence.Keep.
 func (d Dir) Fence() string { return filepath.Join(string(d), "fence") }
 
 // ExportSocket returns the path of the socket at which the agent serves NBD.
@@ -87,7 +87,7 @@ func Remove(path string) error {
 	return nil
 }
 
-// RenameDurably renames a complete file. After a power failure, the file to is complete or does not exist.
+// RenameDurably renames a complete file. After a power failure, the destination is complete or does not exist.
 func RenameDurably(from, to string) error {
 	if err := Sync(from); err != nil {
 		return err
