@@ -1,7 +1,7 @@
 // Command aureole runs an AWS region in one process: S3 and EC2 on a single machine.
 //
-// It is the only program of the project. Its commands are in cmd/internal/cli, and cmd/internal/server connects the
-// parts of the server.
+// It is the project's only binary. Its commands are in cmd/internal/cli, and cmd/internal/server connects the parts of
+// the server.
 package main
 
 import (

@@ -53,7 +53,7 @@ type process struct {
 	err           error          // set before exited is closed
 }
 
-// NewNode returns a node with an empty data directory, without starting it. flags are those of "aureole serve".
+// NewNode returns a node with an empty data directory, without starting it. flags are passed to "aureole serve".
 func (c *Cloud) NewNode(flags ...string) *Node {
 	c.t.Helper()
 	c.mu.Lock()

@@ -17,7 +17,7 @@ import (
 type watchdog struct {
 	stop    context.CancelFunc
 	seconds atomic.Int64           // elapsed virtual time
-	bubble  atomic.Pointer[string] // as stack traces name it
+	bubble  atomic.Pointer[string] // the synctest bubble's name in stack traces
 }
 
 var (

@@ -68,7 +68,7 @@ type AccessKey struct {
 	Created         time.Time `json:"created" xml:"CreateDate"`
 }
 
-// iamResult holds the members of IAM's results that the commands use.
+// iamResult holds the IAM result fields that the commands use.
 type iamResult struct {
 	AccessKey  AccessKey
 	AccessKeys []AccessKey `xml:"AccessKeyMetadata>member"`

@@ -23,7 +23,8 @@ type Deletion struct {
 	ID      string `json:"id"`
 	Done    bool   `json:"done"`              // no account has the id
 	Waiting string `json:"waiting,omitempty"` // what is being deleted, and the last error
-	// Retained indicates that all is deleted except what Waiting names. The server repeats the deletion daily.
+	// Retained indicates that everything is deleted except the resources listed in Waiting. The server repeats the
+	// deletion daily.
 	Retained bool `json:"retained,omitempty"`
 }
 
@@ -85,7 +86,7 @@ func (h *handler) accountDeletion(r *http.Request) (any, error) {
 	return Deletion{ID: a.ID, Waiting: record.Waiting, Retained: record.State == closure.Retained}, nil
 }
 
-// AccountInventory returns what an account has.
+// AccountInventory returns a summary of an account's resources.
 func (c *Client) AccountInventory(ctx context.Context, id string) (has Inventory, err error) {
 	return has, c.call(ctx, http.MethodGet, "accounts/"+url.PathEscape(id)+"/inventory", nil, &has)
 }

@@ -62,7 +62,7 @@ type Services struct {
 	Identity Identity
 	// SocketOnly indicates that the endpoint serves only the routes for any account.
 	SocketOnly bool
-	// RemoteJoinTokens indicates that the endpoint makes join tokens too.
+	// RemoteJoinTokens indicates that the endpoint may also issue join tokens.
 	RemoteJoinTokens bool
 
 	IAM     *iam.Service
@@ -103,7 +103,7 @@ type Services struct {
 
 	// CatchUp returns once this node has applied every change that was made through other nodes.
 	CatchUp func(context.Context) error
-	// HasShare indicates that IAM has only what concerns this compute-only node.
+	// HasShare indicates that IAM holds only the records relevant to this compute-only node.
 	HasShare bool
 	// PerformIAM performs a request of IAM's protocol for a principal that needs no signature.
 	PerformIAM func(ctx context.Context, who iam.Principal, form string) (status int, response []byte)
@@ -111,7 +111,7 @@ type Services struct {
 	Audit awshttp.Observer
 	// Why returns why policies denied a request, as JSON. If account is not empty, Why shows only that account's part.
 	Why func(ctx context.Context, account, requestID string) ([]byte, error)
-	// TakeSnapshot takes a snapshot for a backup to a place. The snapshot exists until release is called.
+	// TakeSnapshot takes a snapshot for a backup to a destination. The snapshot exists until release is called.
 	TakeSnapshot func(ctx context.Context, place string) (s recovery.Snapshot, release func(), err error)
 }
 

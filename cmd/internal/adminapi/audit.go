@@ -25,7 +25,7 @@ type call struct {
 
 type callKey struct{}
 
-// bind makes r the request of the call.
+// bind attaches the request r to the call.
 func (c *call) bind(ctx context.Context, r *http.Request) {
 	c.request = r.WithContext(context.WithValue(ctx, callKey{}, c))
 }
@@ -54,7 +54,7 @@ func (c *call) Members() map[string]any {
 	return members
 }
 
-// membersOf returns the members of a value's JSON form. A value that is not an object becomes the member "value".
+// membersOf returns the fields of a value's JSON form. A value that is not an object becomes the field "value".
 func membersOf(v any) map[string]any {
 	text, _ := json.Marshal(v) // a value that cannot be encoded has no members
 	d := json.NewDecoder(bytes.NewReader(text))
@@ -128,7 +128,7 @@ func (a *auditedWriter) record(status int) {
 		f, _ := a.result.(failure)
 		e.Code, e.Message = codeOf(status), f.Message
 	} else {
-		// Responses carry tokens and keys, so only the members that say what was made are recorded.
+		// Responses carry tokens and keys, so only the fields that identify the created resource are recorded.
 		made := membersOf(a.result)
 		maps.DeleteFunc(made, func(name string, _ any) bool {
 			return name != "id" && name != "arn" && name != "name" && name != "account"

@@ -51,12 +51,12 @@ func (h *handler) restoreBucket(r *http.Request) (any, error) {
 	return h.Backups.RestoreBucket(r.Context(), in)
 }
 
-// PutBackupSchedule makes the server back itself up.
+// PutBackupSchedule sets the server's backup schedule.
 func (c *Client) PutBackupSchedule(ctx context.Context, s BackupSchedule) error {
 	return c.call(ctx, http.MethodPut, "backups/schedule", s, nil)
 }
 
-// DeleteBackupSchedule ends the scheduled backups.
+// DeleteBackupSchedule stops the scheduled backups.
 func (c *Client) DeleteBackupSchedule(ctx context.Context) error {
 	return c.call(ctx, http.MethodDelete, "backups/schedule", nil, nil)
 }
@@ -66,7 +66,7 @@ func (c *Client) RecordBackup(ctx context.Context, b backups.Backup) error {
 	return c.call(ctx, http.MethodPut, "backups/last", b, nil)
 }
 
-// RestoreBucket adds what a bucket lacks from a backup, and waits until that is done.
+// RestoreBucket restores a bucket's missing objects from a backup, and waits until that is done.
 func (c *Client) RestoreBucket(ctx context.Context, in backups.RestoreInput) (r backups.Restored, err error) {
 	return r, c.call(ctx, http.MethodPost, "backups/restores", in, &r)
 }

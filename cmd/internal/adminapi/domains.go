@@ -27,7 +27,7 @@ func (h *handler) revokeDomain(r *http.Request) (any, error) {
 	return nil, h.Zones.Assign(r.Context(), r.URL.Query().Get("name"), "")
 }
 
-// zoneStatus tells an account whether names are resolved from one of its zones.
+// zoneStatus tells an account whether one of its hosted zones is being served.
 func (h *handler) zoneStatus(r *http.Request) (any, error) {
 	account, status := cmp.Or(callOf(r).account, h.operatorAccount()), map[string]bool{"served": false}
 	return status, h.Zones.Tables.View(r.Context(), func(v kv.View) error {
@@ -45,12 +45,12 @@ func (c *Client) ListDomains(ctx context.Context) (all []hostedzone.Domain, err 
 	return all, err
 }
 
-// GrantDomain gives a domain to an account.
+// GrantDomain assigns a domain to an account.
 func (c *Client) GrantDomain(ctx context.Context, name, account string) error {
 	return c.call(ctx, http.MethodPut, "domains", hostedzone.Domain{Name: hostedzone.Name(name), Account: account}, nil)
 }
 
-// RevokeDomain takes a domain back.
+// RevokeDomain removes a domain's assignment.
 func (c *Client) RevokeDomain(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodDelete, "domains?name="+url.QueryEscape(name), nil, nil)
 }

@@ -37,7 +37,7 @@ func (c *Client) ConfirmClock(ctx context.Context) (s clock.Status, err error) {
 	return s, c.call(ctx, http.MethodPost, "clock/confirm", nil, &s)
 }
 
-// refusedInDoubt gives the operator the reason why nothing is deleted. It returns other errors as they are.
+// refusedInDoubt explains to the operator why deletions are paused. It returns other errors as they are.
 func refusedInDoubt(err error) error {
 	if errors.Is(err, repair.ErrDoubt) || errors.Is(err, repair.ErrNoneHeld) {
 		return errs.New(errs.Conflict, "", "%v", err)

@@ -42,7 +42,7 @@ func NewService(c awshttp.Config, services Services) (awshttp.Service, error) {
 	return awsjson.New(c, api)
 }
 
-// serveSigned decides and performs a request whose signature is valid.
+// serveSigned authorizes and executes a request whose signature is valid.
 func (h *handler) serveSigned(
 	ctx context.Context, rt *Route, r *awsjson.Request, m awsjson.Message,
 ) (any, awshttp.Input, error) {

@@ -30,7 +30,7 @@ func (h *handler) forecast(r *http.Request) (any, error) {
 	return history.Predict(r.Context(), h.Series, history.DisksOf(h.Devices.Manager.Pool()))
 }
 
-// Largest names the accounts and the buckets that hold the most.
+// Largest lists the accounts and buckets with the most stored data.
 type Largest struct {
 	Accounts []Holder `json:"accounts"`
 	Buckets  []Holder `json:"buckets"`
@@ -46,7 +46,7 @@ type Holder struct {
 	Objects     int64  `json:"objects"` // versions without delete markers
 }
 
-// How many buckets largest reads, and how many holders of each kind it returns.
+// How many buckets largest reads, and how many accounts and buckets it returns.
 const maxRanked, topRanks = 50_000, 10
 
 func (h *handler) largest(r *http.Request) (any, error) {

@@ -62,7 +62,7 @@ func readImport(r io.Reader) (in importRequest, bodies []io.Reader, err error) {
 	return in, bodies, nil
 }
 
-// idleReader ends a request whose body makes no progress.
+// idleReader aborts a request whose body makes no progress.
 type idleReader struct {
 	body io.Reader
 	conn *http.ResponseController

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/masterkey"
 )
 
-// Rotation asks for a new version of the master key.
+// Rotation is a request to rotate the master key.
 type Rotation struct {
 	// KeepSessions is how long, in nanoseconds, session tokens of the older versions stay valid at most.
 	KeepSessions time.Duration `json:"keepSessions,omitempty"`

@@ -39,7 +39,7 @@ func (h *handler) caller(r *http.Request) iam.Principal {
 	return root.Principal
 }
 
-// ownAccess returns those of the checks that the caller's policies allow, and those of the actions that they rule out.
+// ownAccess returns which of the requested checks the caller's policies allow, and which actions they rule out.
 func (h *handler) ownAccess(r *http.Request) (any, error) {
 	checks := strings.FieldsFunc(r.URL.Query().Get("checks"), func(c rune) bool { return c == ',' })
 	if len(checks) > maxChecks {
@@ -114,7 +114,7 @@ func (h *handler) reaches(rt *Route, account string) bool {
 	return rt.Reach == AnyAccount || rt.Reach == Operator && account == h.operatorAccount() && !h.SocketOnly
 }
 
-// ownBucket lacks the members that the caller may not know.
+// ownBucket describes a bucket, omitting the fields that the caller may not see.
 type ownBucket struct {
 	Name    string    `json:"name"`
 	Created time.Time `json:"created,omitzero"`

@@ -57,7 +57,7 @@ func (c *Client) DeletePolicy(ctx context.Context, arn string) error {
 	return c.call(ctx, http.MethodDelete, "policies?arn="+url.QueryEscape(arn), nil, nil)
 }
 
-// PolicyFinding identifies a stored policy that does not do what it says.
+// PolicyFinding identifies a stored policy that does not have its apparent effect.
 type PolicyFinding struct {
 	Account string `json:"account"`
 	Policy  string `json:"policy"` // the ARN of a managed policy or a resource, or KIND_HOLDER_NAME of an inline policy

@@ -24,7 +24,7 @@ type Quota struct {
 	// Set is for requests about an account. It holds new limits by name: a number, Unlimited, or null for the default.
 	// If it is not empty, MaxObjects and MaxBytes are ignored, and the quotas that it does not name are left unchanged.
 	Set map[string]*int64 `json:"set,omitempty"`
-	// Quotas is for responses about an account, and holds all of its quotas by name.
+	// Quotas is set in responses about an account, and holds all of its quotas by name.
 	Quotas map[string]NamedQuota `json:"quotas,omitempty"`
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/closure"
 )
 
-// Release names suspended work that may continue. Exactly one of the fields must be set.
+// Release selects the suspended work to resume. Exactly one of the fields must be set.
 type Release struct {
 	Resources []string `json:"resources,omitempty"`
 	All       bool     `json:"all,omitempty"`
@@ -117,7 +117,7 @@ func (c *Client) SuspendWork(ctx context.Context, account string) (r closure.Rev
 	return r, err
 }
 
-// ReleaseWork lets suspended work of an account continue, or of the caller's account for "".
+// ReleaseWork resumes an account's suspended work. An empty account means the caller's.
 func (c *Client) ReleaseWork(ctx context.Context, account string, in Release) error {
 	return c.call(ctx, http.MethodPost, recoveryPath(account)+"/release", in, nil)
 }

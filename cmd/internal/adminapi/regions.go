@@ -24,7 +24,7 @@ type Pairing struct {
 
 // SharingChange holds the options of a change of a shared account.
 type SharingChange struct {
-	Replace bool  `json:"replace,omitempty"` // for follow
+	Replace bool  `json:"replace,omitempty"` // used only with the verb follow
 	Seconds int32 `json:"seconds,omitempty"` // for unlock
 }
 
@@ -101,7 +101,7 @@ func (c *Client) PairRegion(ctx context.Context, p Pairing) error {
 	return c.call(ctx, http.MethodPut, "region/peer", p, nil)
 }
 
-// CutRegion ends the pair.
+// CutRegion dissolves the region pair.
 func (c *Client) CutRegion(ctx context.Context) error {
 	return c.call(ctx, http.MethodDelete, "region/peer", nil, nil)
 }

@@ -72,7 +72,8 @@ func (h *handler) syncReplicas(r *http.Request) (any, error) {
 	return page, err
 }
 
-// addReplication adds the sum of all backlogs to a status. Queues that fail or age are symptoms of their nodes.
+// addReplication adds the sum of all backlogs to a status. Failing or overdue queues are reported separately, as node
+// symptoms.
 func (h *handler) addReplication(ctx context.Context, s *Status) {
 	all, err := cluster.Within(ctx, &h.overdue, cluster.ReadTimeout,
 		func(ctx context.Context) ([]replication.Backlog, error) {
@@ -102,8 +103,8 @@ func replicationPath(own bool) string {
 	return "replication/"
 }
 
-// ReplicationBacklogs returns what waits or has failed in a bucket, or in all buckets if bucket is "". With own, the
-// call is that of the bucket's account, and not the operator's.
+// ReplicationBacklogs returns the pending and failed replication in a bucket, or in all buckets if bucket is "". If own
+// is set, the call is made as the bucket's account rather than as the operator.
 func (c *Client) ReplicationBacklogs(
 	ctx context.Context, own bool, bucket string,
 ) (all []replication.Backlog, err error) {

@@ -255,7 +255,7 @@ func (h *handler) applyChange(ctx context.Context, c Change) (Device, error) {
 		}
 	}
 	var p repair.Proposal
-	if c.Verb == "fail" { // is never refused, and waits for no disk
+	if c.Verb == "fail" { // marking a device as failed is always allowed, and waits for no disk
 		_, err = h.Devices.Manager.Change(ctx, change(c, ring.Device{}))
 	} else {
 		p, err = h.Devices.Manager.Request(ctx, change(c, ring.Device{}))

@@ -187,8 +187,8 @@ func (rt *Route) wildcards() map[int]string {
 	return names
 }
 
-// checkQuery rejects parameters that would have no effect, so that the audit log cannot show what the action has not
-// used.
+// checkQuery rejects parameters that would have no effect, so that the audit log cannot show parameters that the action
+// ignored.
 func (rt *Route) checkQuery(query url.Values) error {
 	for name, values := range query {
 		if !slices.Contains(rt.query, name) {

@@ -18,9 +18,9 @@ import (
 
 // Config holds what a Server needs before the other parts have started.
 type Config struct {
-	// Readiness returns the reasons why requests cannot be served, and what else does not work.
+	// Readiness returns the reasons why requests cannot be served, and any other problems.
 	Readiness func(context.Context) (reasons, limits []string)
-	// WaitingFor returns what keeps the server from finishing its start. It is called only before Enable.
+	// WaitingFor returns the reason why startup has not finished. It is called only before Enable.
 	WaitingFor func(context.Context) []string
 
 	Metrics http.Handler // for /metrics

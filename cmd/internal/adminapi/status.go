@@ -59,7 +59,7 @@ func (h *handler) status(r *http.Request) (any, error) {
 	if s.Nodes == 0 {
 		s.Nodes, s.NodesUp = 1, 1
 	}
-	// What cannot be read stays null. The verdict has the reason.
+	// Values that cannot be read stay null. The health verdict gives the reason.
 	rg, err := cluster.Within(ctx, &h.overdue, cluster.ReadTimeout, func(ctx context.Context) (Ring, error) {
 		brief, cancel := context.WithTimeout(ctx, cluster.ReadTimeout/2)
 		defer cancel()

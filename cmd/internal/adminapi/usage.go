@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 )
 
-// Usage is what an account holds.
+// Usage is an account's resource usage.
 type Usage struct {
 	AccountID string `json:"account"`
 	Operator  bool   `json:"operator"` // it is the operator's account

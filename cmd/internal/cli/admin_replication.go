@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/replication"
 )
 
-// maxShownDifferences is how many versions of a bucket the command sync names.
+// maxShownDifferences limits the differing versions that the sync command prints per bucket.
 const maxShownDifferences = 20
 
 // replicationCommand holds the flags of the commands for replication.

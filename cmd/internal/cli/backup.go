@@ -196,7 +196,8 @@ node.key elsewhere: a restored server cannot start without it.`,
 		}
 		var m *backup.Manifest
 		if err == nil {
-			if p.network.Virtual == nil { // or the command shares its process with the servers of a test
+			// otherwise this is a test, where the command shares its process with the servers
+			if p.network.Virtual == nil {
 				platform.YieldToOthers()
 			}
 			m, err = recovery.Backup(ctx, repo, &s, o)
@@ -227,7 +228,7 @@ node.key elsewhere: a restored server cannot start without it.`,
 	return c
 }
 
-// recordBackup tells the server about a backup. The backup is good even if the server cannot note that.
+// recordBackup tells the server about a backup. The backup is valid even if the server cannot record it.
 func (p *program) recordBackup(c *cobra.Command, repo *backup.Repository, m *backup.Manifest, place backups.Place) {
 	err := p.onSocket(c, func(ctx context.Context, cl *adminapi.Client) error {
 		return cl.RecordBackup(ctx, backups.Backup{

@@ -31,7 +31,7 @@ func (p *program) readSecrets(f *placeFlags) (s recovery.Secrets, err error) {
 	return s, nil
 }
 
-// explainUnsigned adds to recovery.ErrUnsigned what the operator can do.
+// explainUnsigned adds advice for the operator to recovery.ErrUnsigned.
 func explainUnsigned(err error) error {
 	if !errors.Is(err, recovery.ErrUnsigned) {
 		return err

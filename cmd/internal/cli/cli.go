@@ -45,7 +45,7 @@ const (
 	ExitSkipped = 6 // a migration has reached its end, but something could not be migrated
 )
 
-// program holds what every command needs.
+// program holds the state shared by all commands.
 type program struct {
 	environ []string
 	in      *os.File

@@ -26,7 +26,7 @@ The endpoint and credentials come from the AWS environment variables (AWS_ENDPOI
 AWS_ACCESS_KEY_ID, AWS_CA_BUNDLE, ...) or from a profile. Without them, the command uses the data
 directory's server as its root user.`
 
-// guestCommand holds what the commands that reach a guest have in common.
+// guestCommand holds the options shared by the commands that connect to a guest.
 type guestCommand struct {
 	*program
 	options  remote.Options
@@ -118,7 +118,7 @@ an instance ID as the host name:
 		}
 		var stream *remote.Stream
 		err = g.whileStarting(ctx, "accept connections", func() (err error) {
-			if key != nil { // at each try, because a boot may take longer than the key lasts
+			if key != nil { // send it on every attempt, because booting may take longer than the key is valid
 				if err := g.client.SendKey(ctx, g.instance, *user, string(key)); err != nil {
 					return err
 				}

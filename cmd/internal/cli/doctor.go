@@ -151,7 +151,7 @@ func checkDisks(cfg config.Config) (all []finding) {
 	return all
 }
 
-// checkRedundancy asks a running server with several devices what its data survives.
+// checkRedundancy asks a running server with several devices which failures its data can survive.
 func (p *program) checkRedundancy(c *cobra.Command) []finding {
 	cl, err := p.socketClient(c)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 // checkTimeout is how long libvirt and the firewalls may take. libvirt examines the emulator at its first call.
 const checkTimeout = time.Minute
 
-// checkGuests checks what virtual machines need.
+// checkGuests checks the prerequisites for running VMs.
 func checkGuests(ctx context.Context, dir string, cfg config.Config) []finding {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -45,7 +45,7 @@ func checkGuests(ctx context.Context, dir string, cfg config.Config) []finding {
 			all[n].Result = warning
 		}
 	}
-	m, _ := datadir.ReadManifest(dir) // without a data directory, all guests are those of others
+	m, _ := datadir.ReadManifest(dir) // without a data directory, all guests belong to other servers
 	for _, left := range abandoned(ctx, guestsOfMachine(ctx, cfg), m.ID) {
 		all = append(all, finding{"guests", warning, left.What, left.Fix})
 	}

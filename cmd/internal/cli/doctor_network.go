@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// checkAddresses describes who reaches the guests of this host.
+// checkAddresses reports who can reach the guests of this host.
 func checkAddresses(cfg config.Config) []finding {
 	t, err := link.ReadTopology()
 	if err != nil {

@@ -4,7 +4,7 @@ package cli
 
 import "github.com/aureole-cloud/aureole/netfw/tunnel"
 
-// checkWireGuard describes what encrypts the packets between hosts.
+// checkWireGuard reports whether the kernel or the server encrypts traffic between hosts.
 func checkWireGuard() finding {
 	if tunnel.InKernel() {
 		return finding{"WireGuard", passed, "the kernel encrypts the packets between hosts", ""}

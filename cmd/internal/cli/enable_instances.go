@@ -56,8 +56,8 @@ unless host-firewall is set to check or off.`,
 	}
 }
 
-// switchToRoot makes the service run as root. It restarts a server that runs, but starts none: the first start founds a
-// region, and the administrator may want to choose disks or a cluster before that.
+// switchToRoot makes the service run as root. It restarts a running server, but does not start a stopped one: the first
+// start creates a region, and the administrator may want to choose disks or a cluster before that.
 func (p *program) switchToRoot(ctx context.Context, cfg config.Config) error {
 	active := exec.CommandContext(ctx, "systemctl", "--quiet", "is-active", "aureole").Run() == nil
 	if err := linkDropIn(); err != nil {

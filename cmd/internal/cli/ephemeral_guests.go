@@ -29,7 +29,7 @@ const (
 	networkSlots = 256
 )
 
-// prepareGuests records in dir what purgeGuests must remove, and gives a running server the tiny image. A server
+// prepareGuests records in dir what purgeGuests must remove, and registers the tiny image on a running server. A server
 // without an image cannot have had a guest before.
 func (p *program) prepareGuests(ctx context.Context, s *server.Server, dir string) error {
 	if !s.RunsVMs() {

@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// surveyTimeout is how long libvirt may take to list guests for a remark.
+// surveyTimeout is how long libvirt may take to list guests for an informational message.
 const surveyTimeout = 3 * time.Second
 
 // guestsOfMachine returns the guests of all servers on this machine, or none if they cannot be listed. Only root asks,

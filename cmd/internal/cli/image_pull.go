@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/controller"
 )
 
-// The tags that say what a pulled image was made from.
+// Tags that record a pulled image's source.
 const (
 	releaseTag  = "aureole:release"
 	buildTag    = "aureole:build"

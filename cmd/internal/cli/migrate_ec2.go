@@ -41,7 +41,7 @@ aureole:source-id.`,
 			if err != nil {
 				return fmt.Errorf("%w: %v", errUsage, err)
 			}
-			if a[0] == os.Getenv("EC2_URL") { // the loaded eucarc is that of the source
+			if a[0] == os.Getenv("EC2_URL") { // the loaded eucarc belongs to the source
 				source.IAM = cmp.Or(source.IAM, os.Getenv("AWS_IAM_URL"), os.Getenv("EUARE_URL"))
 				source.S3 = cmp.Or(source.S3, os.Getenv("S3_URL"))
 				source.CloudFormation = cmp.Or(source.CloudFormation, os.Getenv("AWS_CLOUDFORMATION_URL"))

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/acl"
 )
 
-// This file has what the scripts of "make run" and "make uninstall" need from the binary.
+// This file holds the helper commands for the "make run" and "make uninstall" scripts.
 
 // printInspection prints the settings that decide what "make run" has to prepare. The hypervisor is empty unless the
 // user has chosen one for this start.

@@ -96,7 +96,7 @@ func groupedUsage(c *cobra.Command) error {
 	return err
 }
 
-// flagAdvice returns what to type instead of a flag that was refused.
+// flagAdvice suggests a replacement for a rejected flag.
 func flagAdvice(c *cobra.Command, err error) string {
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		name := unknown.GetSpecifiedName()
@@ -121,8 +121,8 @@ func flagAdvice(c *cobra.Command, err error) string {
 	return "see " + c.CommandPath() + " --help"
 }
 
-// sudoHint returns what to type if a command has failed on the files of a server that runs as root, or else "". It
-// repeats the arguments only of commands that take no secrets.
+// sudoHint returns a sudo command to suggest if a command has failed on the files of a server that runs as root, or
+// else "". It repeats the arguments only of commands that take no secrets.
 func sudoHint(err error, args, environ []string) string {
 	denied, ok := errors.AsType[*fs.PathError](err)
 	if !errors.Is(err, fs.ErrPermission) || os.Geteuid() == 0 || len(args) == 0 {

@@ -123,7 +123,7 @@ type Config struct {
 
 	CPUModel             string // CPU model that guests see; "" means the host's own CPU
 	MachineType          string // the board of guests; "" means the emulator's newest
-	NestedVirtualization bool   // owners may ask for it
+	NestedVirtualization bool   // users may request it
 
 	OIDCPlainHTTP   bool     // identity providers on other hosts may be reached without TLS
 	EgressAddresses []string // ranges that tenants may make the server connect to, besides public addresses
@@ -162,7 +162,7 @@ type Config struct {
 	OrphanGrace time.Duration // minimum age of a blob that the server removes as an orphan
 
 	DeviceTimeout time.Duration // how long a device may be unreachable or broken before its replicas are created again
-	DiskTimeout   time.Duration // after which a call to the disk of a device is given up
+	DiskTimeout   time.Duration // timeout for one disk operation
 	ScrubInterval time.Duration // from the end of a device's scrub to the beginning of the next
 	ScrubRate     int64         // bytes per second and device; 0 means no limit
 	RepairRate    int64         // bytes per second; 0 means no limit
@@ -184,7 +184,7 @@ type Config struct {
 	LifecycleDay time.Duration // length of a day for lifecycle rules; shorter in tests
 }
 
-// AutoMemoryLimit is the MemoryLimit that stands for a share of the memory of the machine or the cgroup.
+// AutoMemoryLimit is the MemoryLimit that selects a fraction of the machine's or cgroup's memory.
 const AutoMemoryLimit = -1
 
 // EncryptionS3 is S3's name for SSE-S3.
@@ -496,7 +496,7 @@ func (c *Config) validateData() error {
 	return makeAbsolute("store-dir", c.StoreDirs, seen)
 }
 
-// makeAbsolute changes the directories of a setting, and refuses those that were seen before.
+// makeAbsolute converts a setting's directories to absolute paths, and rejects duplicates.
 func makeAbsolute(setting string, dirs []string, seen map[string]bool) error {
 	for i, d := range dirs {
 		if d == "" {

@@ -5,7 +5,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
-// Machine is what the server takes from its computer and testing/synctest does not replace. The zero value is the real
+// Machine holds the machine dependencies that testing/synctest does not virtualize. The zero value is the real
 // computer. No setting changes it; package cloudtest does.
 type Machine struct {
 	Network platform.Network

@@ -26,7 +26,7 @@ func rememberedSettings() []string {
 		"region-listen")...)
 }
 
-// Memory is what a start takes from the last start, and what it leaves for the next.
+// Memory holds the settings carried over from the last start, and those to save for the next.
 type Memory struct {
 	Recalled []string        // the settings that were taken from the data directory, as flags
 	Next     *datadir.Served // nil if there is nothing to remember

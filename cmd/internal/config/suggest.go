@@ -9,7 +9,7 @@ import (
 // Suggest returns the known name of a setting or flag that was probably meant by name, or "".
 func Suggest(name string, known []string) string {
 	name = strings.ToLower(strings.ReplaceAll(name, "_", "-"))
-	// what other servers call the settings
+	// other servers' names for these settings
 	meant := map[string]string{
 		"port": "listen", "address": "listen", "addr": "listen", "bind": "listen", "host": "listen",
 		"dir": "data", "datadir": "data", "tls": "tls-self-signed", "verbose": "log-level", "debug": "log-level",

@@ -2,7 +2,7 @@
 // parameters AWS has them. It finds the newest image and downloads it.
 //
 // A download is bounded in size and in time, and ends with an error instead of io.EOF unless it has the published
-// checksum. Where the distribution signs, the signature must be that of a key whose fingerprint this package knows. The
+// checksum. Where the distribution signs, the signature must come from a key whose fingerprint this package knows. The
 // package writes no files, and knows nothing of Aureole's server.
 package distribution
 

@@ -19,8 +19,8 @@ import (
 type signing struct {
 	fingerprint string // fingerprint of the primary key; empty if the distribution does not sign
 	key         string // URL of that key, or its path below Release.Base
-	// suffix names the detached signature: that of the file of checksums, or without such a file that of the image. It
-	// is empty if the file of checksums has its signature inside.
+	// suffix is the file suffix of the detached signature, which covers the checksum file or, if there is none, the
+	// image. It is empty if the checksum file is clearsigned.
 	suffix string
 }
 

@@ -9,11 +9,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Disks is the space of the working devices. All bytes are those on the disks, with replicas and parity.
+// Disks is the space of the working devices. All sizes are raw disk bytes, including replicas and parity.
 type Disks struct {
 	Devices int64 `json:"devices"`
 	Used    int64 `json:"usedBytes"`
-	Free    int64 `json:"freeBytes"` // with that of deleted objects
+	Free    int64 `json:"freeBytes"` // includes space that deleted objects still occupy
 	Left    int64 `json:"leftBytes"` // until the first device is full
 }
 
@@ -48,7 +48,7 @@ type Forecast struct {
 const (
 	hour         = 3600
 	leastHours   = 24     // so that a nightly backup is part of the history
-	historyHours = 7 * 24 // and a weekly one
+	historyHours = 7 * 24 // so that a weekly backup is part of it too
 	horizonDays  = 5 * 365
 )
 
@@ -65,7 +65,7 @@ func Predict(ctx context.Context, store *metric.Store, now Disks) (Forecast, err
 	f, count, used, free := Forecast{Disks: now}, series[0], series[1], series[2]
 	var grown, shrunk float64
 	for i := 1; i < min(len(count), len(used), len(free)); i++ {
-		// A disk that comes or goes changes the sums, but that is not a growth.
+		// Adding or removing a disk changes the totals, but is not data growth.
 		if a, b := count[i-1].Data, count[i].Data; min(a.Min, b.Min) == max(a.Max, b.Max) {
 			f.Hours += (count[i].Time - count[i-1].Time) / hour
 			grown += average(used[i]) - average(used[i-1])

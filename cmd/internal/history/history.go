@@ -15,7 +15,7 @@ import (
 // maxPoints limits the length of a series.
 const maxPoints = 1440
 
-// History has series by their names. Times are Unix seconds.
+// History holds time series by name. Times are Unix seconds.
 type History struct {
 	Start  int64              `json:"start"`
 	End    int64              `json:"end"`

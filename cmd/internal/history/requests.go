@@ -35,7 +35,7 @@ func (r *Requests) Observe(e *awshttp.Event) {
 	r.bytesOut.Add(e.BytesOut)
 }
 
-// take returns what was counted since the last call. The number of requests comes first.
+// take returns the counts since the last call. The number of requests comes first.
 func (r *Requests) take() []metric.Value {
 	values := []metric.Value{
 		one(requests, r.all.Swap(0)), one(clientErrors, r.clientErrors.Swap(0)),

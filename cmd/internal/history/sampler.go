@@ -53,7 +53,7 @@ func (s *NodeSampler) load() (values []metric.Value) {
 	return values
 }
 
-// CapacitySampler records the space of the disks, and what instances have reserved on the hosts.
+// CapacitySampler records disk space and the host capacity that instances have reserved.
 type CapacitySampler struct {
 	Store    kv.Store
 	Pool     *blobpool.Pool

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 )
 
-// marker ends the part of a page that people write.
+// marker marks the end of a page's handwritten part.
 const marker = `<!-- The rest is written by "go generate ./cmd/internal/manual". -->` + "\n"
 
 func (m manual) writeReference(root *cobra.Command) error {

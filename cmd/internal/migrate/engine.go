@@ -25,9 +25,9 @@ const countAfter = 3 * time.Second
 type Selection struct {
 	Buckets     []string // names in the source; none means all
 	Overwrite   bool     // write into buckets and over objects that are not from this source
-	KeepDeleted bool     // keep what an earlier run has copied, and the source no longer has
+	KeepDeleted bool     // keep previously copied items that were since deleted from the source
 	NoUsers     bool
-	OpaqueETags bool // the source's ETags are no MD5 sums
+	OpaqueETags bool // the source's ETags are not MD5 sums
 	Workers     int  // versions that are read at once
 }
 
@@ -42,8 +42,8 @@ type engine struct {
 	failures atomic.Int64 // versions in a row for which the source was unavailable
 }
 
-// Copy makes the target's buckets and identities equal to those of the source. What cannot be copied is a finding of
-// run. An error means that the run has not reached its end.
+// Copy makes the target's buckets and identities match the source. Items that cannot be copied are recorded as findings
+// in run. An error means that the run did not finish.
 func Copy(ctx context.Context, run *Run, from Source, to *Target, s Selection) error {
 	e := &engine{Selection: s, run: run, from: from, to: to, s3: s3client.New(to.AWS)}
 	defer e.s3.Close()
@@ -93,10 +93,10 @@ func (s Selection) choose(all []Bucket) (chosen []Bucket, err error) {
 	return chosen, nil
 }
 
-// errSourceDown ends a run that would otherwise skip all the rest, slowly.
+// errSourceDown aborts a run that would otherwise skip all the rest, slowly.
 var errSourceDown = errors.New("the source is unavailable")
 
-// report returns an error that ends the run, and makes a finding of any other error.
+// report returns fatal errors, and records any other error as a finding.
 func (e *engine) report(ctx context.Context, kind, name string, err error) error {
 	switch {
 	case err == nil:

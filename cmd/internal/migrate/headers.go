@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 )
 
-// describe fills in what the source says about an object. It returns an error if the target would refuse the result.
+// describe fills in an object's metadata from the source. It returns an error if the target would refuse the result.
 func (ch *change) describe(o *Object) (err error) {
 	ch.Size, ch.ETag, ch.Verified, ch.notes = o.Size, o.ETag, o.Verified, slices.Clone(o.Notes)
 	for _, p := range o.Parts {

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 )
 
-// entity holds what GetAccountAuthorizationDetails says about a user, a group or a policy.
+// entity holds the GetAccountAuthorizationDetails entry for a user, a group or a policy.
 type entity struct {
 	UserName, GroupName, PolicyName, Path string
 
@@ -30,11 +30,11 @@ type entity struct {
 	} `xml:"PolicyVersionList>member"`
 }
 
-// identityCopy makes the identities below one path of IAM equal to those of the source, and changes no others.
+// identityCopy syncs the identities under one IAM path with the source, and changes no others.
 type identityCopy struct {
 	*engine
 	path string
-	// have holds the entities of the account, and done those that are as in the source; both by "KIND NAME".
+	// have holds the entities of the account, and done the ones that already match the source; both by "KIND NAME".
 	have map[string]*entity
 	done map[string]bool
 }
@@ -196,7 +196,7 @@ func missing(all, except []string, call ...string) (calls [][]string) {
 	return calls
 }
 
-// putHolder creates a "User" or a "Group", and attaches its policies. What the operator has attached stays.
+// putHolder creates a "User" or a "Group", and attaches its policies. Policies that the operator attached are kept.
 func (c *identityCopy) putHolder(ctx context.Context, kind, name string, policies []string, have *entity) error {
 	if err := c.need("policy", policies...); err != nil {
 		return err

@@ -25,7 +25,7 @@ const (
 	orderStep = 1000
 )
 
-// task is a version of the source, and what the target has under its name.
+// task pairs a source version with its counterpart in the target.
 type task struct {
 	name    object.VersionName
 	version Version
@@ -153,7 +153,7 @@ func batches[T any](from <-chan T, limit int, weight func(T) int) iter.Seq[[]T] 
 	}
 }
 
-// entry returns the member of bucketCopy.listed for a version, or for a whole key if the ID is empty.
+// entry returns the key in bucketCopy.listed for a version, or for a whole key if the ID is empty.
 func entry(n object.VersionName) string { return n.ID + " " + n.Key }
 
 // label names a version in the report.
@@ -218,8 +218,9 @@ func (c *bucketCopy) lookUp(ctx context.Context, all []*task) error {
 	return nil
 }
 
-// setOrder gives the versions of a key, newest first, falling positions near their times. A version with an ID keeps
-// the position that it has in the target. The null version may have been written again, and so may have moved.
+// setOrder assigns descending sort positions, close to their timestamps, to a key's versions, newest first. A version
+// with an ID keeps the position that it has in the target. The null version may have been written again, and so may
+// have moved.
 func setOrder(versions []*task) {
 	fixed := func(t *task) bool { return t.have.Order != 0 && t.name.ID != rows.NullVersion }
 	below, now := int64(0), time.Now().UnixMilli()

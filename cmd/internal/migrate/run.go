@@ -83,7 +83,7 @@ func (r *Run) update(change func(*migration.Report)) {
 	change(&r.report)
 }
 
-// Step describes what the run does now, such as "images".
+// Step sets the run's current step, such as "images".
 func (r *Run) Step(name string) {
 	r.update(func(p *migration.Report) { p.Progress.Step = printable(name) })
 }
@@ -98,7 +98,8 @@ func (r *Run) Advance(items, bytes int64) {
 	r.update(func(p *migration.Report) { p.Progress.Items += items; p.Progress.Bytes += bytes })
 }
 
-// Count counts things that are in the target, by this run or an earlier one. name is a plural, such as "key pairs".
+// Count counts items that are in the target, whether copied by this run or an earlier one. name is a plural, such as
+// "key pairs".
 func (r *Run) Count(name string, n int64) {
 	r.update(func(p *migration.Report) { p.Counts[name] += n })
 }
@@ -120,7 +121,7 @@ func (r *Run) add(skipped bool, kind, name, reason string) {
 		} else {
 			p.Changed++
 		}
-		// Notes cannot push out what was skipped.
+		// Informational notes never displace findings about skipped items.
 		if skipped && p.Skipped <= maxFindings || !skipped && p.Changed <= maxFindings {
 			p.Findings = append(p.Findings, f)
 			return
@@ -201,7 +202,7 @@ func (r *Run) snapshot(findings int) migration.Report {
 	return out
 }
 
-// End returns the final report. err is what has interrupted the run, or nil.
+// End returns the final report. err is the error that interrupted the run, or nil.
 func (r *Run) End(err error) migration.Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -90,7 +90,7 @@ type Version struct {
 // Object is the content of a version. The version is copied again if Size, ETag or Version.Modified have changed.
 type Object struct {
 	Size int64
-	ETag string // without quotes; "" takes the MD5
+	ETag string // without quotes; "" means to use the MD5
 	// Header holds the headers of S3's response to GetObject, with canonical names: Content-Type and the like,
 	// X-Amz-Meta-*, X-Amz-Checksum-*, X-Amz-Object-Lock-*, X-Amz-Storage-Class and X-Amz-Server-Side-Encryption. Others
 	// are ignored.

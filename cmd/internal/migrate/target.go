@@ -27,7 +27,7 @@ const (
 	sourceAttempts = 5
 )
 
-// errTarget is wrapped by an error that ends the run. Any other error of the target is a refusal of one thing.
+// errTarget is wrapped by an error that aborts the run. Any other error of the target rejects only a single item.
 var errTarget = errors.New("the target has failed")
 
 // Target is the server that a migration writes to.
@@ -76,7 +76,7 @@ func NewTarget(ctx context.Context, admin *adminapi.Client, local remote.Local, 
 	return &Target{admin, account, cfg, account == operator}, err
 }
 
-// Publish gives the server a report, unless the report is of a dry run.
+// Publish sends a report to the server, unless the report is of a dry run.
 func (t *Target) Publish(ctx context.Context, r migration.Report) (err error) {
 	if !r.DryRun {
 		_, err = callTarget(ctx, func() (any, error) { return nil, t.Admin.PutMigration(ctx, r) })

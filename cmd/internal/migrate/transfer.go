@@ -20,7 +20,7 @@ const (
 	maxFailures = 100 // see engine.failures
 )
 
-// change is what the target must do for a version. An empty Action is nothing.
+// change is the action that the target must take for a version. An empty Action means none.
 type change struct {
 	object.ImportInput
 	body          []byte
@@ -28,9 +28,9 @@ type change struct {
 	metadataBytes int
 }
 
-// weight keeps a batch within the limits of the target.
+// weight estimates a change's size, to keep batches within the target's limits.
 func (ch *change) weight() int {
-	const escaped = len(`\u003c`) // what JSON may make of a byte
+	const escaped = len(`\u003c`) // worst-case JSON expansion of one byte
 	return batchWeight/adminapi.MaxImportVersions + len(ch.body) + 32*len(ch.Parts) + escaped*ch.metadataBytes
 }
 
@@ -126,7 +126,7 @@ func (c *bucketCopy) open(ctx context.Context, t *task, body bool) (_ *change, _
 	return ch, o.Body, ch.describe(o)
 }
 
-// sizedBody fails unless a body has its declared size, and tells errors of the source from those of the target.
+// sizedBody fails unless a body has its declared size, and distinguishes source errors from target errors.
 type sizedBody struct {
 	from io.Reader
 	read *atomic.Int64

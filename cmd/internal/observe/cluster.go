@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 )
 
-// Cluster is a collector for what a node knows of the shards and of the other nodes.
+// Cluster is a Prometheus collector for a node's view of the shards and the other nodes.
 type Cluster struct {
 	Shards    func() []replicated.ShardStatus // empty for a single server
 	Node      func() *cluster.Node

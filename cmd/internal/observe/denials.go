@@ -41,7 +41,7 @@ type denial struct {
 	requestID string
 	serial    uint64
 	whole     []byte
-	own       []byte // what the caller's account may see; nil if that is the whole
+	own       []byte // the part that the caller's account may see; nil if it may see everything
 }
 
 func (d *denial) size() int { return max(len(d.whole)+len(d.own), maxDenialBytes/maxDenials) }

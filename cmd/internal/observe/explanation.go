@@ -55,7 +55,7 @@ func (x *explanation) add(d *iam.Denial, statements []policy.Match) {
 	}
 }
 
-// withoutOtherAccounts returns the explanation for the account of the caller, or nil if no other account has a part in
+// withoutOtherAccounts returns the explanation for the account of the caller, or nil if no other account is involved in
 // the denial. x has only what the response has told the caller. The context is omitted, because its keys are those that
 // the other account's policy asks for, and its values may be that account's tags.
 func (x explanation) withoutOtherAccounts(d *iam.Denial, account string) *explanation {

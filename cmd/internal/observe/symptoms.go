@@ -25,7 +25,7 @@ const (
 	maxOperations = 5
 )
 
-// Symptoms gathers what goes wrong in this process, whatever the cause. It is an observer of requests, and is safe for
+// Symptoms gathers the failures in this process, whatever the cause. It is an observer of requests, and is safe for
 // concurrent use.
 type Symptoms struct {
 	Gate atomic.Pointer[controller.Gate] // nil until the node runs background work of tenants

@@ -87,7 +87,7 @@ func New(ctx context.Context, o Options) (*Client, error) {
 	}}, nil
 }
 
-// withLocal loads the settings again, with what they lack from a data directory.
+// withLocal loads the settings again, filling in missing values from a data directory.
 func withLocal(
 	ctx context.Context, load []func(*config.LoadOptions) error, local Local, o Options, noEndpoint, noKeys bool,
 ) (aws.Config, error) {

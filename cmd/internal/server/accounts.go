@@ -72,8 +72,8 @@ func (s *Server) interfacesOf(ctx context.Context, account string) (ids []string
 	return ids, err
 }
 
-// followClosures keeps the closed accounts in memory. A node with a share decides no request and runs no work of
-// accounts.
+// followClosures keeps the closed accounts in memory. A compute-only node does not need them: it authorizes no requests
+// and runs no tenant jobs.
 func (s *Server) followClosures(ctx context.Context) (err error) {
 	if s.hasShare() {
 		return nil
@@ -129,7 +129,7 @@ func (s *Server) openClosures(env awsapi.Environment) {
 }
 
 // retainedRow reports whether an account keeps a row while locked data or shared keys outlast its deletion. It keeps
-// what it takes to read that data. The hooks of S3 and EC2 have deleted their unlocked resources by then.
+// the rows needed to read that data. The hooks of S3 and EC2 have deleted their unlocked resources by then.
 func retainedRow(account, row string) bool {
 	return slices.ContainsFunc([]string{
 		"s3.", "region.", records.Prefix, tags.RowPrefix + account + "snap-", kms.RowPrefix, iam.RowPrefix,

@@ -69,7 +69,7 @@ func (s *Server) listenAdminSocket(ctx context.Context) (net.Listener, error) {
 	return s.dir.ListenAdmin(ctx)
 }
 
-// adminServices returns what the admin API calls. All of it must be open.
+// adminServices returns the services behind the admin API. They must all be open.
 func (s *Server) adminServices() adminapi.Services {
 	return adminapi.Services{
 		Identity: adminapi.Identity{
@@ -102,7 +102,7 @@ func (s *Server) process() health.Process {
 	}
 }
 
-// warnings collects what does not work although requests can be served.
+// warnings collects problems that do not prevent serving requests.
 func (s *Server) warnings() []string {
 	ofHost, err := cluster.Within(context.Background(), &s.monitor.overdue, cluster.ReadTimeout/2,
 		func(context.Context) ([]string, error) { return s.host.supervisor.Warnings(), nil })

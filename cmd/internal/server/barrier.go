@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// barrier returns what guests must not connect to.
+// barrier returns the destinations that guests must not connect to.
 func (s *Server) barrier() netfw.Barrier {
 	b := netfw.Barrier{Open: prefixes(s.cfg.GuestReach), Pool: s.addressPool()}
 	if nodes := s.host.nodeAddresses.Load(); nodes != nil {

@@ -77,7 +77,7 @@ func (s *Server) openConsole(context.Context) error {
 			}
 		})
 		<-ctx.Done()
-		_ = server.Shutdown(ctx)        // at once: a browser asks for a file again
+		_ = server.Shutdown(ctx)        // no grace period: a browser simply requests the file again
 		_ = s.listeners.console.Close() // in case Serve had only just begun
 		serving.Wait()
 	})

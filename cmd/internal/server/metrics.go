@@ -12,7 +12,7 @@ import (
 // registerMetrics registers the metrics of all parts.
 func (s *Server) registerMetrics() error {
 	r, ring := s.monitor.registry, s.storage.devices.Manager
-	if !s.hasShare() { // the counts are those of the region
+	if !s.hasShare() { // these counts cover the whole region
 		if err := errors.Join(r.Register(observe.Instances{Count: s.ec2.compute.Instances.Count}),
 			r.Register(observe.Redundancy(func(ctx context.Context) cluster.Redundancy {
 				now, _ := s.cluster.Redundancy(ctx, ring.Ring())

@@ -61,7 +61,7 @@ type storageParts struct {
 	devices       *datadir.Devices
 	repairer      *repair.Repairer
 	backups       *backups.Service
-	startWarnings []string // what the status says until the next start
+	startWarnings []string // shown in the status until the next start
 }
 
 // identityParts holds the principals and the encryption keys, and their replication to a paired region.
@@ -75,7 +75,7 @@ type identityParts struct {
 	regions   *region.Service
 }
 
-// accountParts holds what limits, meters and closes accounts across all services.
+// accountParts holds the components that limit, meter and close accounts across all services.
 type accountParts struct {
 	quotas   *quota.Service
 	gate     controller.Gate // empty on a node with a share
@@ -122,7 +122,7 @@ type cloudWatchParts struct {
 	logGroups *loggroup.Service
 }
 
-// hostParts holds what runs guests on this machine, and the calls between hosts and storage nodes.
+// hostParts holds the components that run guests on this machine, and the calls between hosts and storage nodes.
 type hostParts struct {
 	simulate      []func(*agent.Config) // see Open
 	supervisor    supervisor.Supervisor
@@ -164,7 +164,7 @@ func (f *frontEnds) shutdown(ctx context.Context) error {
 	return errors.Join(website, f.api.Shutdown(ctx), f.s3.Drain(ctx))
 }
 
-// monitoring holds what tells the operator about this server: health, metrics, traces and the audit log.
+// monitoring holds the observability components: health, metrics, traces and the audit log.
 type monitoring struct {
 	health      cluster.Monitor
 	symptoms    observe.Symptoms

@@ -11,7 +11,7 @@ import (
 // regionConnections limits the connections of the listener for the paired region. One address can have half of them.
 const regionConnections = 2048
 
-// followPair keeps the state of the pair in memory, which IAM needs for its decisions.
+// followPair keeps the state of the region pair in memory, which IAM needs for its decisions.
 func (s *Server) followPair(ctx context.Context) (err error) {
 	if s.node.ComputeOnly() {
 		return nil

@@ -76,7 +76,7 @@ func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClie
 	return &guest, ""
 }
 
-// runsGuest keeps a compute-only node from speaking for guests that the node does not have.
+// runsGuest checks that a compute-only node runs a guest, so that it cannot impersonate other nodes' guests.
 func (s *Server) runsGuest(ctx context.Context, node string, guest *iam.VPCClient) bool {
 	if s.ec2.networks.CatchUp(ctx) != nil {
 		return false

@@ -6,7 +6,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 )
 
-// welcomePage is for anybody, so it says nothing about this server.
+// welcomePage is public, so it reveals nothing about this server.
 const welcomePage = `<!doctype html>
 <html lang="en"><meta charset="utf-8"><title>Aureole</title>
 <h1>Aureole</h1>

@@ -21,8 +21,8 @@ import (
 // issuedLife.
 const issuedLife, issuedRenewal = 30 * 24 * time.Hour, 24 * time.Hour
 
-// Issue returns a certificate for the public key of another node, and that of the authority in dir, all in DER. Both
-// are nil if dir has no authority.
+// Issue returns a certificate for the public key of another node, and the CA certificate in dir, all in DER. Both are
+// nil if dir has no authority.
 func Issue(
 	secrets datadir.Secrets, dir string, publicKey []byte, names []string,
 ) (leaf, authority []byte, err error) {

@@ -1,4 +1,4 @@
-// Package trace shows the operator the requests of all nodes as they end.
+// Package trace shows the operator the requests of all nodes as they complete.
 //
 // A reader polls. Its first poll makes each node keep the requests that match its filter, and a node stops that when
 // the polls stop. So every poll is authorized, a request never waits for a reader, and without a reader a request costs
@@ -42,7 +42,7 @@ type Query struct {
 	Filter Filter // only the first poll's filter applies
 }
 
-// Page is what has happened since the last poll.
+// Page holds the requests that completed since the last poll.
 type Page struct {
 	Records []Record `json:"records"` // in the order of their ends
 	Dropped int      `json:"dropped"` // requests that matched, but did not fit into a buffer

@@ -18,7 +18,8 @@ const guardPolicy = "aureole-incomplete"
 
 var errLostDeny = errors.New("a policy or a group that may deny something did not come along")
 
-// mayDeny goes by the text, because the target could not parse the document.
+// mayDeny reports whether a policy may contain a Deny. It searches the raw text, because the target could not parse the
+// document.
 func mayDeny(document string) bool {
 	return strings.Contains(strings.ToLower(document), "deny") || strings.Contains(document, `\u`)
 }

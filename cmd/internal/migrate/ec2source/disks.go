@@ -31,7 +31,8 @@ func (m *migration) removeLeftovers(ctx context.Context) {
 	}{{machineImage, "DeregisterImage"}, {volume, "DeleteVolume"}, {snapshot, "DeleteSnapshot"}} {
 		for original, copies := range m.copies(ctx, step.kind) {
 			for _, n := range copies {
-				// Nobody can have used what never became ready. An attached placeholder is left to its instance.
+				// A resource that never became ready cannot have been used. An attached placeholder is left to its
+				// instance.
 				if state := n.Text(step.state); state == "pending" || state == "failed" ||
 					state == "error" && step.kind == snapshot || original == temporary && state != "in-use" {
 					id := n.Text(step.id)
@@ -60,7 +61,7 @@ func (m *migration) withDisk(ctx context.Context, k kind, id string, sizeGiB int
 	}
 	action, p := "CreateSnapshot", params{"VolumeId": id}
 	if k == snapshot {
-		// Aureole gives out the disk of an imported image only by way of a copy.
+		// Aureole exposes the disk of an imported image only through a copy.
 		content, err := m.snapshotDisk(ctx, id, sizeGiB)
 		if queryclient.Code(err) != "ValidationException" {
 			return open(content, err)

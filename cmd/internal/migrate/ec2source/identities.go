@@ -282,8 +282,8 @@ func (m *migration) copyPrincipal(ctx context.Context, entity string, key, creat
 	return have, m.copyPolicies(ctx, entity, key)
 }
 
-// syncMembers gives a user the copies of its original's groups, or a profile the copy of its original's role. It
-// reports whether all of them came along.
+// syncMembers adds a migrated user to the migrated groups, or the migrated role to a migrated instance profile. It
+// reports whether all of them were migrated.
 func (m *migration) syncMembers(entity, owner string, old, now []*node, add, remove func(params) error) bool {
 	want, have, noun := entries{}, entries{}, strings.ToLower(entity)+" membership"
 	for _, name := range texts(old, entity+"Name") {
@@ -357,7 +357,8 @@ func (m *migration) copyRole(ctx context.Context, old *node) error {
 }
 
 // checkTrust rejects a trust policy with other principals than services and those of an account. In the target, such a
-// policy would admit unrelated principals. The check goes by tokens, so that a repeated member cannot hide a principal.
+// policy would admit unrelated principals. The check scans JSON tokens, so that a duplicate key cannot hide a
+// principal.
 func checkTrust(policy, account string) error {
 	d := json.NewDecoder(strings.NewReader(policy))
 	d.UseNumber()

@@ -193,7 +193,7 @@ func (m *migration) attachVolumes(ctx context.Context, old *node, id string) (*n
 	return have, err
 }
 
-// associateProfiles gives the copies of instances the copies of their instance profiles.
+// associateProfiles associates migrated instances with their migrated instance profiles.
 func (m *migration) associateProfiles(ctx context.Context) {
 	const element = "iamInstanceProfile/arn"
 	name := func(i *node) string { return i.Text(element)[strings.LastIndexByte(i.Text(element), '/')+1:] }

@@ -90,7 +90,7 @@ func newCloud(c Config, account string) cloud {
 
 const amazonIAM = "https://iam.amazonaws.com"
 
-// serviceURL derives the URL of a service from that of EC2, by the habits of Eucalyptus and of AWS.
+// serviceURL derives the URL of a service from the EC2 URL, following the conventions of Eucalyptus and of AWS.
 func serviceURL(ec2, service string) string {
 	base, _, hasPath := strings.Cut(strings.TrimSuffix(ec2, "/"), "/services/")
 	switch amazon := strings.HasSuffix(base, ".amazonaws.com"); {
@@ -122,7 +122,8 @@ type migration struct {
 	instances  []*node // instances of the source
 }
 
-// Copy runs a migration into an account, whose keys target has. It returns what has interrupted the run.
+// Copy runs a migration into the account that target has credentials for. It returns the error that interrupted the
+// run.
 func Copy(ctx context.Context, run *migrate.Run, c Config, target aws.Config, account string) error {
 	u, err := url.Parse(*c.EC2.BaseEndpoint)
 	if err != nil {
@@ -149,7 +150,7 @@ func Copy(ctx context.Context, run *migrate.Run, c Config, target aws.Config, ac
 	return m.failure
 }
 
-// identify finds the account of the source, and gives each of its zones a zone of the target.
+// identify finds the account of the source, and maps each of its zones to a target zone.
 func (m *migration) identify(ctx context.Context) error {
 	groups, err := securityGroup.list(ctx, m.from, nil)
 	if err != nil {

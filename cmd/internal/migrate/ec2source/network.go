@@ -128,7 +128,7 @@ func (m *migration) association(ctx context.Context, k kind, inVPC, element, tex
 	return ""
 }
 
-// associate gives the copy of a route table or of a network ACL the subnets of its original.
+// associate associates a migrated route table or network ACL with the same subnets as its original.
 func (m *migration) associate(ctx context.Context, k kind, old, have *node) (err error) {
 	id, wanted := capitalize(k.id), map[string]bool{"": true}
 	to := params{id: have.Text(k.id)}
@@ -247,7 +247,7 @@ func (m *migration) securityGroups(ctx context.Context) {
 	copies := m.copies(ctx, securityGroup)
 	mapPeer := func(peer *node) string {
 		id := peer.Text("groupId")
-		if id == "" && peer.Text("userId") == m.from.account { // EC2-Classic goes by names
+		if id == "" && peer.Text("userId") == m.from.account { // EC2-Classic refers to groups by name
 			id = find(all, "groupName", peer.Text("groupName")).Text("groupId")
 		}
 		return m.ids[id]

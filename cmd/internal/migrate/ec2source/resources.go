@@ -132,7 +132,7 @@ func (m *migration) copyAll(ctx context.Context, k kind, all []*node, copyOne fu
 	}
 }
 
-// copyTags gives a copy the tags of its original, and the tags that name the original.
+// copyTags copies the original's tags to a migrated resource, and adds tags that identify the original.
 func (m *migration) copyTags(ctx context.Context, id string, old, have *node, to string) {
 	want := map[string]string{}
 	for _, t := range old.List("tagSet") {

@@ -15,7 +15,7 @@ var (
 	accountID  = regexp.MustCompile(`[:"]\d{12}[:"]`)
 )
 
-// translate makes a policy of the source name the account, the region, the zones and the resources of the target. It
+// translate rewrites a source policy to refer to the account, the region, the zones and the resources of the target. It
 // returns an error if the copy would allow more than the original. name is for the report.
 func (m *migration) translate(name, text string, kind policy.Kind) (string, error) {
 	text = document(text)

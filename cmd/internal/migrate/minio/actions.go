@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// action is an action of the target, with the actions that MinIO asks for in its place. The source is MinIO's
-// behaviour in its release of 2025-01-20.
+// action is an IAM action on the target, with the actions that MinIO requires instead. The source is MinIO's behaviour
+// in its release of 2025-01-20.
 type action struct {
 	name     string
 	asked    string // decides the same requests in MinIO

@@ -27,7 +27,7 @@ const (
 // callerCondition matches the conditions on keys that differ between a service account and the user that it becomes.
 var callerCondition = regexp.MustCompile(`(?i)"aws:username"|aws:principaltype`)
 
-// record holds the members of the entries in all files of export-iam but that of the policies.
+// record holds the fields of an entry in any export-iam file except the policies file.
 type record struct {
 	SecretKey, Status string
 	Members           []string // members of a group

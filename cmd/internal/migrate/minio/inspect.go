@@ -61,8 +61,8 @@ func (l *Live) inspect(
 	return readJournals(data, bucket, known)
 }
 
-// readJournals reads an archive of inspect-data. For each key, it returns what most drives say, or nil if the file is
-// damaged on all drives.
+// readJournals reads an archive of inspect-data. For each key, it returns the majority result across drives, or nil if
+// the file is damaged on all drives.
 func readJournals(data []byte, bucket string, known func(string) bool) (map[string][]xl.Summary, error) {
 	archive, err := openArchive(data)
 	if err != nil {
@@ -135,7 +135,7 @@ func (l *Live) parts(ctx context.Context, bucket, key, id string) (parts []migra
 	return parts, err
 }
 
-// directory is a prefix that ends with a slash, and what the listing has shown in it.
+// directory is a prefix that ends with a slash, and the entries listed under it.
 type directory struct {
 	prefix         string
 	objects, below int      // keys directly in the directory, and deeper

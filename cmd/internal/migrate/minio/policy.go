@@ -26,7 +26,7 @@ const (
 	noBucket = "arn:aws:s3:::-"
 )
 
-// list is a member of a policy with one value or several. MinIO writes the values in a random order.
+// list is a policy field with one value or several. MinIO writes the values in a random order.
 type list []string
 
 func (l *list) UnmarshalJSON(data []byte) error {
@@ -53,9 +53,9 @@ type statement struct {
 	Condition                                map[string]map[string]list `json:",omitempty"`
 }
 
-// translatePolicy returns the part of a policy that is about S3, or "" if there is no such part. The same words mean
-// other things in MinIO, so the result has other actions and resources: it allows no more and denies no less. notes
-// says what is omitted, and what differs.
+// translatePolicy returns the part of a policy that is about S3, or "" if there is no such part. The same names have
+// different meanings in MinIO, so the result has other actions and resources: it allows no more and denies no less.
+// notes says what is omitted, and what differs.
 func translatePolicy(original []byte, ofBucket bool) (document string, notes []string, err error) {
 	var p struct {
 		Version   string

@@ -27,7 +27,7 @@ func bucketsOf(r string) (out list) {
 	return slices.DeleteFunc(out, func(b string) bool { return strings.Contains(b, "/") || strings.HasSuffix(b, ":") })
 }
 
-// bothOf is for all actions, if the resource is not ambiguous.
+// bothOf translates a resource for all actions, if the resource is not ambiguous.
 func bothOf(r string) list { return append(objectsOf(r), bucketsOf(r)...) }
 
 // contentsOf returns all objects of the buckets that a resource matches, if the resource is not ambiguous.

@@ -150,8 +150,8 @@ func (s *statement) needsUploadTagging() bool {
 		(s.separates("s3:PutObject", "s3:PutObjectTagging") || s.separates("s3:GetObject", "s3:GetObjectTagging"))
 }
 
-// differences names the calls that the translation of the statement may decide otherwise than MinIO. Another statement
-// may still allow such a call.
+// differences lists the calls that the translation of the statement may authorize differently from MinIO. Another
+// statement may still allow such a call.
 func (s *statement) differences(ofBucket bool) (notes []string) {
 	note := func(applies bool, text string) {
 		if applies {

@@ -74,7 +74,7 @@ func (s *statement) onNewTags() (_ statement, exact bool) {
 }
 
 // withoutTags returns the statement without its conditions on existing tags, and whether a request without tags meets
-// those. In doubt, a Deny applies and an Allow does not.
+// those. If that is uncertain, a Deny applies and an Allow does not.
 func (s *statement) withoutTags() (_ statement, applies bool) {
 	t := *s
 	t.Condition, applies = map[string]map[string]list{}, true

@@ -104,7 +104,8 @@ func (e export) add(name string, document []byte) (err error) {
 	return nil
 }
 
-// addUnreadable stands in for a file that may have held a Deny, so that no user gains permissions by migrating.
+// addUnreadable adds a placeholder for a file that may have held a Deny, so that no user gains permissions by
+// migrating.
 func (e export) addUnreadable(name string) {
 	switch kind, _, _ := strings.Cut(name, "/"); kind {
 	case "policydb": // skips the user, or the members of the group

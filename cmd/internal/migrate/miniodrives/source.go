@@ -21,7 +21,7 @@ import (
 // maxWaiting is the memory that a key may hold on to while it waits for its turn.
 const maxWaiting = 128 << 10
 
-// Config holds the drives, and what MinIO takes from its environment. Only Drives is required.
+// Config holds the drives, and the settings that MinIO reads from its environment. Only Drives is required.
 type Config struct {
 	Drives                 []string
 	KMSKey                 string // MINIO_KMS_SECRET_KEY
@@ -52,7 +52,7 @@ func (s *Source) ID() string { return s.drives.ID }
 // Close closes the drives.
 func (s *Source) Close() error { return s.drives.Close() }
 
-// reportTo makes run the receiver of the findings about drives and files.
+// reportTo sends findings about drives and files to run.
 func (s *Source) reportTo(run *migrate.Run) {
 	if s.run.CompareAndSwap(nil, run) {
 		for _, reason := range s.drives.Missing {

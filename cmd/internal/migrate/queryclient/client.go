@@ -25,7 +25,7 @@ const (
 	maxListBytes = 64 << 20 // in memory
 )
 
-// Params are the parameters of a request. An empty value is not sent, except that of a tag.
+// Params are the parameters of a request. An empty value is not sent, except for a tag value.
 type Params map[string]string
 
 // Error is a refusal by the service.
@@ -68,8 +68,8 @@ func Static(endpoint, region, accessKey, secretKey string) aws.Config {
 	}
 }
 
-// Call performs an action, and returns the element that has the members of the result. The error is ErrMalformed
-// or that of [Client.Open].
+// Call performs an action, and returns the element that contains the result. The error is ErrMalformed or comes from
+// [Client.Open].
 func (c *Client) Call(ctx context.Context, action string, p Params) (*Node, error) {
 	form := url.Values{"Action": {action}, "Version": {c.Version}}
 	for name, value := range p {

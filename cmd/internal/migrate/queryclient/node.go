@@ -28,7 +28,7 @@ type Node struct {
 	children   []*Node
 }
 
-// Parse returns the root element of a document. The error is ErrMalformed, or that of r.
+// Parse returns the root element of a document. The error is ErrMalformed, or a read error from r.
 func Parse(r io.Reader) (*Node, error) {
 	text, err := io.ReadAll(io.LimitReader(r, maxBytes))
 	if err != nil {

@@ -45,8 +45,8 @@ var ErrNetwork = errors.New("the connection has failed")
 // ErrNoKeys is wrapped by the error of a LoadConfig that finds no keys.
 var ErrNoKeys = errors.New("no keys")
 
-// LoadConfig returns the settings for an endpoint. The keys are those of the profile, else the given keys, else those
-// that AWS's tools would use. An empty region is that of AWS's tools.
+// LoadConfig returns the settings for an endpoint. Credentials come from the profile, else the given keys, else the
+// default AWS credential chain. An empty region means the AWS default.
 func LoadConfig(ctx context.Context, endpoint, profile, region, accessKey, secretKey string) (aws.Config, error) {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.RawQuery != "" {
@@ -180,7 +180,7 @@ func (c *Client) Read(ctx context.Context, r Request, limit int64) ([]byte, erro
 	return data, err
 }
 
-// watchedBody ends a response whose server has gone silent.
+// watchedBody aborts a response whose server has gone silent.
 type watchedBody struct {
 	body   io.ReadCloser
 	cancel context.CancelFunc

@@ -32,7 +32,7 @@ func (v version) request(method string, subresource ...string) s3client.Request 
 	return r
 }
 
-// Readable returns v with its function Open. etag is what the listing says, or "".
+// Readable returns v with its Open function set. etag is the ETag from the listing, or "".
 func (s *Source) Readable(bucket, key string, v migrate.Version, etag string) migrate.Version {
 	name, size := version{bucket, key, v.ID}, v.Size
 	v.Open = func(ctx context.Context, body bool) (*migrate.Object, error) {
@@ -57,7 +57,7 @@ func (s *Source) open(ctx context.Context, v version, body bool, etag string, si
 		return nil, err
 	}
 	if etag != "" && etag != o.ETag && size > 0 && !o.OpaqueETag && (v.id == "" || v.id == "null") {
-		err = migrate.ErrChanged // the time in the listing is that of another object
+		err = migrate.ErrChanged // the listed time belongs to different content
 	} else {
 		err = s.complete(ctx, v, o)
 	}
@@ -99,7 +99,7 @@ func (s *Source) read(ctx context.Context, v version, body bool) (*migrate.Objec
 	return o, nil
 }
 
-// complete adds what needs further requests.
+// complete adds the metadata that requires further requests.
 func (s *Source) complete(ctx context.Context, v version, o *migrate.Object) (err error) {
 	count := o.Header.Get("X-Amz-Tagging-Count")
 	if count != "0" && (count != "" || !s.MinIO && !s.noTags.Load()) {
@@ -188,7 +188,7 @@ func (s *Source) parts(ctx context.Context, v version, n int, size int64) ([]mig
 	return nil, transient
 }
 
-// attributes asks by GetObjectAttributes.
+// attributes fetches the parts with GetObjectAttributes.
 func (s *Source) attributes(ctx context.Context, v version, n int) (parts []migrate.Part, err error) {
 	for after := 0; len(parts) < n && !s.noAttributes.Load(); after = parts[len(parts)-1].Number {
 		var out struct {

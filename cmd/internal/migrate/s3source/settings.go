@@ -61,8 +61,8 @@ func (s *Source) ReportUploads(ctx context.Context, run *migrate.Run, bucket str
 	}
 }
 
-// AddSetting adds the document of a subresource to settings, without what has a meaning only in the source. It omits a
-// document that sets nothing, and reports what it has removed or cannot read.
+// AddSetting adds the document of a subresource to settings, without its source-specific elements. It omits a document
+// that sets nothing, and reports what it has removed or cannot read.
 func AddSetting(run *migrate.Run, settings *migrate.Settings, bucket, name string, document []byte) {
 	document = bytes.TrimSpace(document)
 	if len(document) == 0 {

@@ -34,7 +34,7 @@ type client struct {
 	transport http.RoundTripper
 
 	mu   sync.Mutex
-	auth *openstack.Connection // only signs in: its listings know neither versions nor limits
+	auth *openstack.Connection // used only to authenticate: its listings support neither versions nor limits
 }
 
 // session returns the URL of the account and a token other than refused.

@@ -95,7 +95,8 @@ func (c *container) open(ctx context.Context, at resource, body bool) (*migrate.
 }
 
 // checkOrigin rejects a symlink or a dynamic large object of a public container unless its content is as public. Swift
-// asks the ACL of the content at each read, so any writer of the container may point at what only the owner can read.
+// checks the ACL of the content at each read, so any writer of the container may point at data that only the owner can
+// read.
 func (c *container) checkOrigin(ctx context.Context, h http.Header) error {
 	check := func(name string) error {
 		if name == c.name {
@@ -128,7 +129,7 @@ func (c *container) checkOrigin(ctx context.Context, h http.Header) error {
 		return err
 	}
 	return c.list(ctx, segments, prefix, false, func(it item) error {
-		if it.Symlink != "" { // which may lead on to any other symlink
+		if it.Symlink != "" { // it may point to any other symlink
 			return fmt.Errorf("its copy would publish the target of the symlink %s", it.Name)
 		}
 		return nil

@@ -111,7 +111,7 @@ func (c *container) translate(bucket string, h http.Header) migrate.Settings {
 	}
 }
 
-// setTags makes tags of the metadata that is not a setting.
+// setTags converts metadata other than settings to tags.
 func (c *container) setTags(h http.Header) {
 	var tags []tagging.Tag
 	var elements []string

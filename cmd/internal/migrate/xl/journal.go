@@ -13,7 +13,7 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// Limits of what a drive may claim.
+// Limits on sizes read from a drive, which is untrusted.
 const (
 	maxJournal   = 16 << 20 // bytes of an xl.meta, without its inline data
 	maxKeyMemory = 32 << 20 // bytes that the parsed versions of a key take
@@ -38,7 +38,7 @@ const internal = "x-minio-internal-"
 
 var errTooManyVersions = errors.New("the versions of the key take more than 32 MiB of memory")
 
-// identity is what all drives agree on for one write.
+// identity holds the fields that are the same on all drives for one write of a version.
 type identity struct {
 	kind, time          int64
 	id, dataDir         uuid.UUID
@@ -54,7 +54,7 @@ type entry struct {
 	inline extent
 }
 
-// extent is the place of a shard in an xl.meta. The offset 0 means that the shard is in files.
+// extent is the location of a shard in an xl.meta. The offset 0 means that the shard is in files.
 type extent struct {
 	offset, length int64
 	content        []byte // nil if the xl.meta is large

@@ -24,10 +24,10 @@ type Object struct {
 	Err      error      // why some or all versions are missing
 	Memory   int        // an estimate of the bytes that the Object takes
 
-	variants []*Version // also those that too few drives have
+	variants []*Version // includes versions that are on too few drives
 }
 
-// Summary is what an xl.meta says about a version without any key.
+// Summary is the version metadata that can be read from an xl.meta without an encryption key.
 type Summary struct {
 	ID           string // a UUID, or "null"
 	Modified     time.Time
@@ -106,7 +106,7 @@ type write struct {
 	set *set
 }
 
-// readObject merges what the drives have in the directory dir of a bucket.
+// readObject merges all drives' xl.meta files in the directory dir of a bucket.
 func (d *Deployment) readObject(at []location, bucket, dir string, damaged func(string, error)) *Object {
 	o := &Object{Key: dir}
 	if name, ok := strings.CutSuffix(dir, slashSuffix); ok {

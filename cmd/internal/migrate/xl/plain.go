@@ -78,7 +78,7 @@ func parsePlain(data []byte, size int64) (entry, error) {
 		e.parts, rest = append(e.parts, Part{Number: p.Number, Size: p.ActualSize, stored: p.Size}), rest-p.Size
 	}
 	if len(e.parts) == 0 {
-		actual, _ := strconv.ParseInt(e.meta[internal+"actual-size"], 10, 64) // only compressed object data has that
+		actual, _ := strconv.ParseInt(e.meta[internal+"actual-size"], 10, 64) // only compressed objects have this field
 		e.parts = []Part{{Number: 1, Size: actual, stored: size}}
 	} else if rest != 0 {
 		return entry{}, errors.New("the parts do not add up to the size of the file")

@@ -17,7 +17,7 @@ import (
 const hashKey = "\x4b\xe7\x34\xfa\x8e\x23\x8a\xcd\x26\x3e\x83\xe6\xbb\x96\x85\x52" +
 	"\x04\x0f\x93\x5d\xa3\x9f\x44\x14\x97\xe0\x9d\x13\x22\xde\x36\xa0"
 
-// shard is what one drive has of a version.
+// shard is one drive's erasure shard of a version.
 type shard struct {
 	drive  *drive
 	index  int // from 0; the data shards come first

@@ -164,8 +164,8 @@ func (w *walker) enter(parent []location, name, dir string) {
 	}
 }
 
-// handle visits an entry of the directory at, unless a drive that was listed before has the entry too. To ask those
-// drives takes no memory, unlike a set of the names.
+// handle visits an entry of the directory at, unless a drive that was listed before has the entry too. Checking those
+// drives needs no memory, unlike a set of the names.
 func (w *walker) handle(at, listed []location, e fs.DirEntry, dir string, children *sync.WaitGroup) {
 	name, regular := e.Name(), e.Type().IsRegular()
 	if !w.plain && (regular && name != "xl.json" || !e.IsDir() && name == journalFile) {
