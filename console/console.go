@@ -32,7 +32,7 @@ var dist embed.FS
 //go:embed dist/missing.html
 var missingPage string
 
-// chunked is what fasthttp gives as the length of a body in chunks.
+// chunked is the content length that fasthttp reports for a chunked body.
 const chunked = -1
 
 // Config holds the settings of a Console.
