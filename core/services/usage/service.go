@@ -86,7 +86,7 @@ func (s *Service) Now() time.Time { return kv.TimeOf(s.Ledger.Store).Steady.UTC(
 
 // Run does the background work while this process is the coordinator, until ctx is done.
 func (s *Service) Run(ctx context.Context) {
-	// A job comes again after a minute, or after a multiple of what it has taken, which bounds its share of a core.
+	// A job runs again after a minute, or after a multiple of its last duration, which bounds its share of a core.
 	job := func(
 		name string, multiple, longest time.Duration, run func(context.Context, time.Time) error,
 	) func(context.Context) {
@@ -125,8 +125,8 @@ func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 	return s.Ledger.Maintain(ctx, now.Unix(), settings.Months)
 }
 
-// Update lets the next reading include the last seconds: it stores the counts of this node, and on an idle coordinator
-// it brings the ledger up to date. Errors are left to the background work, which meets them too.
+// Update makes the most recent usage visible to the next read: it stores the counts of this node, and on an idle
+// coordinator it brings the ledger up to date. Errors are left to the background work, which meets them too.
 func (s *Service) Update(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
@@ -138,7 +138,7 @@ func (s *Service) Update(ctx context.Context) {
 	}
 }
 
-// Refresh is like Update for the calls of tenants, who together get a twentieth of the time for that.
+// Refresh is like Update for the calls of tenants, which together may spend 5% of the time on it.
 func (s *Service) Refresh(ctx context.Context) {
 	if !s.refreshing.TryLock() {
 		return
@@ -168,8 +168,8 @@ func (s *Service) Rewind(ctx context.Context) error {
 // sums of the ledger overflow into ever more lines.
 const maxCount = 1 << 44
 
-// Accept returns a metric.Deliver that takes the counts of a report, and passes the rest to next. It drops counts that
-// no honest node sends.
+// Accept returns a metric.Deliver that stores the usage counts of a report, and passes the rest to next. It drops
+// counts that no honest node sends.
 func Accept(l *ledger.Ledger, products meter.Products, next metric.Deliver) metric.Deliver {
 	impossible := func(a meter.Amount) bool {
 		p, unit := products.Find(a.Resource.Service, a.Type)
@@ -189,13 +189,13 @@ func Accept(l *ledger.Ledger, products meter.Products, next metric.Deliver) metr
 	}
 }
 
-// deletedAccount is what the bills of a deleted account need.
+// deletedAccount holds the data that the bills of a deleted account need.
 type deletedAccount struct {
 	Name string
 	At   int64
 }
 
-// AccountHooks returns what keeps the name of an account that is deleted. The usage stays.
+// AccountHooks returns the hooks that preserve the name of an account that is deleted. The usage stays.
 func (s *Service) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "usage", Final: true, Remove: func(ctx context.Context, account string) (bool, error) {
 		a, err := s.IAM.Account(ctx, account)

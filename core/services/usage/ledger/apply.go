@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/meter"
 )
 
-// rememberedIDs is how many records of a sender are recognized when they come again. A sender repeats only its last
+// rememberedIDs is the number of record IDs kept per sender to detect duplicates. A sender repeats only its last
 // delivery.
 const rememberedIDs = 16 * meter.MaxDelivery
 
@@ -166,7 +166,7 @@ func (t *tx) applyDelta(a meter.Amount) {
 	s.addLevel(a.Type, a.N)
 }
 
-// applyCount gives a count to the account as a whole unless the account has the resource.
+// applyCount records a count. It is attributed to the account as a whole if the account does not have the resource.
 func (t *tx) applyCount(a meter.Amount) {
 	s, exists := load[state](t, stateKey(a.Resource))
 	if !exists {

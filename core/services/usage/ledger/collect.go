@@ -71,8 +71,8 @@ func (p *pass) busyShards(ctx context.Context) ([]kv.Shard, error) {
 	})
 }
 
-// sealDeltas replaces the counters of past seconds by records, which nobody changes. So it does with those of a clock
-// that was far ahead.
+// sealDeltas replaces the delta counters of past seconds by immutable records. It also seals counters written by a
+// clock that was far ahead.
 func (p *pass) sealDeltas(ctx context.Context, shard kv.Shard, before int64) error {
 	if shard == kv.Control {
 		return nil

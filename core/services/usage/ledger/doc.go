@@ -1,4 +1,4 @@
-// Package ledger turns the inbox of package meter into the usage of each resource and hour, and keeps that.
+// Package ledger aggregates the records in package meter's inbox into hourly usage per resource, and stores it.
 //
 // # Example
 //
@@ -14,7 +14,7 @@
 //     next step deletes them before it reads more. Every commit is conditional on that row, so only one of two
 //     competing coordinators succeeds.
 //   - The changes of the control shard apply in the order of their commits, whatever the clocks of the nodes say.
-//   - No amount before [Head.Closed] changes. What arrives later counts from that time on.
+//   - No amount before [Head.Closed] changes. Late usage is counted from that time on.
 //   - Once a day, the states are reconciled with the resources' own rows. That adds the resources which are older than
 //     the ledger, and corrects what a restore or a repair has changed.
 //
@@ -32,5 +32,5 @@
 //
 // # Out of scope
 //
-// What a usage type means, any price, and who may see what.
+// The meaning of usage types, prices, and authorization.
 package ledger

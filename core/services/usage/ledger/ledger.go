@@ -34,16 +34,16 @@ const (
 const (
 	Hour = 3600
 	Day  = 24 * Hour
-	// HourlyFor is how long the hours of a day are kept.
+	// HourlyFor is how long hourly detail is retained.
 	HourlyFor = 14 * Day
 )
 
-// Quota limits what the ledger keeps about an account for each month. Further usage counts for the account as a whole,
-// without resources and tags.
+// Quota limits the detail that the ledger stores for an account for each month. Further usage is attributed to the
+// account as a whole, without resources and tags.
 var Quota = quota.Define(quota.Spec{Name: "usage-bytes", Default: 1 << 30})
 
-// Ledger needs all of its fields. It has no state, and any number of processes may use it at once. A call that another
-// call has overtaken returns kv.ErrConditionFailed.
+// Ledger reads and updates stored usage. All fields are required. It has no state, and any number of processes may use
+// it at once. A call that another call has overtaken returns kv.ErrConditionFailed.
 type Ledger struct {
 	Store  kv.Store // with the control shard and the index shards
 	Meters []meter.Meter
@@ -52,7 +52,7 @@ type Ledger struct {
 	Logger *slog.Logger
 }
 
-// MonthOf returns the beginning of the month that is some months after that of a time.
+// MonthOf returns the start of the month that is the given number of months after a time.
 func MonthOf(at int64, later int) int64 {
 	year, month, _ := time.Unix(at, 0).UTC().Date()
 	return time.Date(year, month+time.Month(later), 1, 0, 0, 0, 0, time.UTC).Unix()

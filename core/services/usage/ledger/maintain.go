@@ -106,8 +106,8 @@ func (p *pass) expire(ctx context.Context, before int64) error {
 	return nil
 }
 
-// Rewind ends ErrAhead. It deletes the usage from the current hour on, and opens the current month if that was closed.
-// Without ErrAhead, Rewind changes nothing and returns false.
+// Rewind recovers from ErrAhead. It deletes the usage from the current hour on, and opens the current month if that was
+// closed. Without ErrAhead, Rewind changes nothing and returns false.
 func (l *Ledger) Rewind(ctx context.Context) (wasAhead bool, _ error) {
 	p, err := l.begin(ctx)
 	if !errors.Is(err, ErrAhead) {

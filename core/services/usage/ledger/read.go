@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Usage is what a resource has used of a type in a period. Amounts are counts, or levels times seconds.
+// Usage is a resource's usage of one type in a period. Amounts are counts, or levels times seconds.
 type Usage struct {
 	meter.Resource
 	Type       string

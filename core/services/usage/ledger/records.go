@@ -8,7 +8,7 @@ package ledger
 // Head describes how far the ledger has come.
 type Head struct {
 	Began    int64 `msg:"b"`
-	Through  int64 `msg:"t"` // what has happened before this time is in the ledger
+	Through  int64 `msg:"t"` // all usage before this time is in the ledger
 	Closed   int64 `msg:"c"` // the beginning of the first open month
 	Folded   int64 `msg:"f"` // earlier days have no hours
 	Expired  int64 `msg:"e"` // earlier months are deleted
@@ -19,7 +19,7 @@ type Head struct {
 	Taken     [][]byte `msg:"k,omitempty"`
 }
 
-// state is what a resource uses now.
+// state is a resource's current usage levels.
 type state struct {
 	Since  int64            `msg:"s"` // the usage before this time is on sheets
 	Levels map[string]int64 `msg:"l,omitempty"`
@@ -37,7 +37,8 @@ type sheet struct {
 	Lines map[string][]line `msg:"l"`           // keyed by usage type
 }
 
-// line is an amount in each of some hours. It lies within a day, or has whole days of one month. Lines add up.
+// line is a constant hourly amount over a range of hours. It lies within a day, or spans whole days of one month. Lines
+// add up.
 type line struct {
 	First  int64 // hour of the day
 	Hours  int64

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// survey makes the states agree with the rows that they follow.
+// survey reconciles the ledger's states with the rows that they are derived from.
 func (p *pass) survey(ctx context.Context) (err error) {
 	for _, m := range p.Meters {
 		for from := []byte(m.Prefix); from != nil; {
@@ -132,7 +132,7 @@ func (p *pass) journal(ctx context.Context, names []string, rows map[string]kv.V
 	return nil
 }
 
-// surveyStock corrects the levels that deltas change, unless they agree with what the resource holds.
+// surveyStock corrects the levels that deltas change, unless they agree with the resource's actual size.
 func (p *pass) surveyStock(ctx context.Context, r meter.Resource) error {
 	stock, err := p.Stocks[r.Service](ctx, r)
 	if err != nil {
@@ -179,7 +179,8 @@ func (p *pass) surveyStock(ctx context.Context, r meter.Resource) error {
 	return err
 }
 
-// subtractStock leaves in s what the ledger has too much. It counts the stock's rows only if the totals differ.
+// subtractStock subtracts the actual levels from s, which leaves the ledger's excess. It counts the stock's rows only
+// if the totals differ.
 func (p *pass) subtractStock(ctx context.Context, r meter.Resource, stock *meter.Stock, s *state) (err error) {
 	var next []byte
 	found := map[string]int64{}

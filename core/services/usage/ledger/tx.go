@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// rowOverhead is what a sheet or a state counts for besides its id and its tags.
+// rowOverhead is the size charged per sheet or state, in addition to its ID and tags.
 const rowOverhead = 256
 
 // pass is a chain of commits, each of which depends on the one before. So whatever the pass has read from the inbox is
@@ -47,7 +47,7 @@ func (l *Ledger) begin(ctx context.Context) (*pass, error) {
 	return p, err
 }
 
-// deleteTaken deletes from the inbox what the last commit has taken.
+// deleteTaken deletes the inbox records that the last commit consumed.
 func (p *pass) deleteTaken(ctx context.Context) error {
 	if len(p.head.Taken) == 0 {
 		return nil
@@ -133,7 +133,7 @@ type tx struct {
 	rows  map[string]controlstore.Record // to write, by key; nil deletes the row
 	used  map[string]int64               // the counters of Quota, by key
 	lost  map[string]outages             // keyed by host
-	bytes int                            // about those of rows
+	bytes int                            // approximate size of rows
 	err   error
 }
 
@@ -141,7 +141,7 @@ func (t *tx) full() bool {
 	return len(t.rows) >= pageRows || t.bytes >= pageBytes || time.Since(t.began) > kv.ReadBudget
 }
 
-// set writes a row with what record holds at the commit.
+// set schedules a row write. record is encoded at commit time.
 func (t *tx) set(key []byte, record controlstore.Record) {
 	if record != nil && t.rows[string(key)] != record {
 		t.bytes += len(key) + record.Msgsize()
@@ -167,7 +167,7 @@ func load[T any, P interface {
 	return record, revision != 0
 }
 
-// charge counts bytes for the quota of an account, unless they do not fit.
+// charge charges bytes to an account's quota, unless they do not fit.
 func (t *tx) charge(account string, day int64, bytes int) (fits bool) {
 	key := append(monthKey(bytesPrefix, day), account...)
 	used, known := t.used[string(key)]
@@ -182,7 +182,7 @@ func (t *tx) charge(account string, day int64, bytes int) (fits bool) {
 	return fits
 }
 
-// writer returns what adds lines to the sheets of a resource.
+// writer returns a function that adds lines to the sheets of a resource.
 func (t *tx) writer(r meter.Resource, s *state) writeLine {
 	return func(day int64, usageType string, l line) {
 		key := sheetKey(r, day)

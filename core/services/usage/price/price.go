@@ -30,7 +30,7 @@ type List struct {
 // Price is the price of one unit of a usage type.
 type Price struct {
 	Service   string          `json:"service"`   // the code of a meter.Product
-	UsageType string          `json:"usageType"` // with a final "*" for all types that begin so
+	UsageType string          `json:"usageType"` // a trailing "*" makes it a prefix match
 	Price     decimal.Decimal `json:"price"`
 	Unit      string          `json:"unit"`
 }
@@ -41,7 +41,7 @@ func (l *List) Start() int64 {
 	return day.Unix()
 }
 
-// Of returns the price of a usage type: that of its name, or else that of the longest pattern, or else zero.
+// Of returns the price of a usage type: an exact match, else the longest matching pattern, else zero.
 func (l *List) Of(service, usageType string) (found decimal.Decimal) {
 	longest := -1
 	for _, p := range l.Prices {
@@ -56,10 +56,10 @@ func (l *List) Of(service, usageType string) (found decimal.Decimal) {
 	return found
 }
 
-// Catalog is what a list may name.
+// Catalog holds the names that a price list may use.
 type Catalog struct {
 	Products      meter.Products
-	InstanceTypes []string // which complete the usage types that end in a colon
+	InstanceTypes []string // valid suffixes for usage types that end in a colon
 }
 
 // Units returns the units of the usage types of a service, by their names.
