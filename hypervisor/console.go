@@ -25,7 +25,7 @@ func TailConsole(path string, max int) ([]byte, error) {
 	return tail, nil
 }
 
-// SeedConsole makes output the older part of a console log, which a VM may have open.
+// SeedConsole stores output as the older part of a console log, which a VM may have open.
 func SeedConsole(path string, output []byte) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {

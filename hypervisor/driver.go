@@ -117,15 +117,15 @@ type Driver interface {
 	Disks(ctx context.Context, name string) (map[string][]string, error)
 	// DiskRequests returns how many reads and writes the guest has made on all its disks since its VM started.
 	DiskRequests(ctx context.Context, name string) (int64, error)
-	// FreezeDisks makes a VM that is on write to new layers, on all the disks at one instant. The Path of each disk is
-	// an empty layer, and the first of its Layers is the file that was written so far. Disks that already write to
-	// their Path are skipped.
+	// FreezeDisks switches a running VM to new layers, on all the disks at one instant. The Path of each disk is an
+	// empty layer, and the first of its Layers is the file that was written so far. Disks that already write to their
+	// Path are skipped.
 	FreezeDisks(ctx context.Context, name string, disks []Disk) error
 	// FreezeQuiesced is like FreezeDisks, and has the guest agent freeze the file systems for the instant. It waits for
 	// the agent for at most 30 seconds. Without an agent it does nothing and returns ErrUnsupported. After any other
 	// error the disks may or may not be frozen, and the guest needs Thaw.
 	FreezeQuiesced(ctx context.Context, name string, disks []Disk) error
-	// Thaw has the guest agent thaw the file systems that it has frozen. It returns nil once none can be frozen.
+	// Thaw asks the guest agent to thaw the file systems that it has frozen. It returns nil once none can be frozen.
 	Thaw(ctx context.Context, name string) error
 	// MergeLayer copies a frozen layer of a VM that is on into the layer below, and removes the frozen layer from the
 	// disk. It does nothing if the disk has no such layer. If ctx is done first, the merge continues until another call
@@ -136,7 +136,7 @@ type Driver interface {
 	// frozen. progress is called periodically with the percentage. If ctx is done first, the copying continues until
 	// another call changes the disk.
 	PullDisk(ctx context.Context, name, serial string, rate int, progress func(percent int)) error
-	// ForgetKey makes the hypervisor forget the key of a disk that no VM uses any more. It is not an error if the
+	// ForgetKey removes from the hypervisor the key of a disk that no VM uses any more. It is not an error if the
 	// hypervisor has no such key.
 	ForgetKey(ctx context.Context, serial string) error
 	// AttachNIC attaches a network interface, also for later starts. It does nothing if the VM has an interface with
@@ -238,7 +238,8 @@ type VM struct {
 	ByHost bool
 }
 
-// Hardware is what a guest sees of its host, and has to find again when it is restored. It may be stored as JSON.
+// Hardware is the host-dependent virtual hardware that must be the same when a guest is restored. It may be stored as
+// JSON.
 type Hardware struct {
 	Accel       Accel
 	MachineType string
@@ -276,7 +277,7 @@ type Event struct {
 	Time   time.Time
 }
 
-// Capacity is what the host has for VMs.
+// Capacity describes the host resources available to VMs.
 type Capacity struct {
 	VCPUs      int    // online CPUs of the host
 	Memory     int64  // total memory of the host in bytes
@@ -287,7 +288,7 @@ type Capacity struct {
 	Version string
 }
 
-// Accel is how guests are executed.
+// Accel is the accelerator that executes guests.
 type Accel string
 
 // The ways to execute guests.

@@ -121,7 +121,7 @@ func Replace(path string, uid uint32, perm Perm) error {
 	})
 }
 
-// lock keeps other callers from changing the list of a regular file until unlock is called. It locks the file's
+// lock keeps other callers from changing the ACL of a regular file until unlock is called. It locks the file's
 // directory, because the users of the file lock the file itself. A directory that cannot be opened is not locked.
 func lock(path string) (unlock func()) {
 	real, err := filepath.EvalSymlinks(path)

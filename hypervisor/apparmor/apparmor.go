@@ -73,7 +73,7 @@ func (p Profiles) change(uuid string, keep bool, paths []string) error {
 	return nil
 }
 
-// read returns the profile of a VM, or what libvirt would make of its template.
+// read returns the profile of a VM, or the one that libvirt would generate from its template.
 func (p Profiles) read(uuid string) (string, error) {
 	text, err := os.ReadFile(p.file(name(uuid)))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 { // a power failure can leave it empty

@@ -30,7 +30,8 @@ import (
 
 const (
 	root = "/sys/fs/cgroup"
-	// parent is libvirt's default partition, and suffix what libvirt appends to the directory of a partition below it.
+	// parent is libvirt's default partition, and suffix is what libvirt appends to the directory of a partition below
+	// it.
 	parent, suffix = "machine", ".partition"
 	// processes is the group for the processes of Add. With version 2, a group that has children can have no process.
 	processes = "processes"
@@ -83,7 +84,7 @@ func kindOf(path string) int64 {
 	return int64(s.Type)
 }
 
-// findHierarchies finds those of version 1. libvirt needs a partition in each, except in systemd's own.
+// findHierarchies finds the cgroup v1 hierarchies. libvirt needs a partition in each, except in systemd's own.
 func (t *Tree) findHierarchies() {
 	entries, _ := os.ReadDir(root) // Open reports that there are none
 	for _, e := range entries {

@@ -44,11 +44,10 @@ type resource struct {
 	writable, socket bool
 }
 
-// Input lets the child process read a file, and returns the name by which the child process opens the file.
+// Input lets the child process read a file, and returns the name by which it opens the file.
 func (c *Command) Input(path string) string { return procPath(c.add(resource{path: path})) }
 
-// Output lets the child process read and write an existing file, and returns the name by which the child process opens
-// the file.
+// Output lets the child process read and write an existing file, and returns the name by which it opens the file.
 func (c *Command) Output(path string) string {
 	return procPath(c.add(resource{path: path, writable: true}))
 }
@@ -63,8 +62,8 @@ func (c *Command) add(r resource) (fd int) {
 
 func procPath(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 
-// Run runs a program from the PATH and waits until it ends. If the child process fails, the error wraps an
-// [exec.ExitError] and has the beginning of the child process's standard error.
+// Run runs a program from the PATH and waits until it exits. If the child process fails, the error wraps an
+// [exec.ExitError] and has the beginning of its standard error.
 func (c *Command) Run(ctx context.Context, program string, args ...string) (err error) {
 	if c.Listener != nil {
 		defer c.Listener.Close()
@@ -168,7 +167,7 @@ const (
 	exitUnavailable = 125
 )
 
-// policy is what a launcher is told. It is the launcher's second argument; the child process's arguments follow.
+// policy is the launcher's configuration. It is the launcher's second argument; the child process's arguments follow.
 type policy struct {
 	Program     string // an absolute path without symbolic links
 	Env         []string

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Access flags of Landlock's first version (Linux 5.13). What later versions added is refused by the seccomp filter.
+// Access flags of Landlock's first version (Linux 5.13). Operations covered only by later versions are blocked by the
+// seccomp filter.
 const (
 	allRights  = unix.LANDLOCK_ACCESS_FS_MAKE_SYM<<1 - 1
 	mayRead    = unix.LANDLOCK_ACCESS_FS_READ_FILE
@@ -19,7 +20,7 @@ const (
 	mayExecute = mayRead | unix.LANDLOCK_ACCESS_FS_EXECUTE
 )
 
-// startupPaths returns what a program needs in order to start. Paths that do not exist are ignored.
+// startupPaths returns the paths that a program needs in order to start. Paths that do not exist are ignored.
 func startupPaths(program string) map[string]uint64 {
 	paths := map[string]uint64{
 		program: mayExecute, "/etc/ld.so.cache": mayRead, "/dev/null": mayWrite, "/dev/urandom": mayRead,

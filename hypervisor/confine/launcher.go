@@ -76,7 +76,7 @@ func launch(p policy, args []string) error {
 		errno)
 }
 
-// dropPrivileges makes root the user nobody, and removes all capabilities, which other users can also have.
+// dropPrivileges switches from root to the user nobody, and removes all capabilities, which other users can also have.
 func dropPrivileges(groups []int) error {
 	// This fails after the last capability, and at once without CAP_SETPCAP. That is harmless: under no_new_privs
 	// nothing can be gained from the bounding set.

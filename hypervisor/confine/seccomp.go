@@ -19,7 +19,7 @@ func allowedSyscalls() []uint32 {
 		unix.SYS_GETCWD, unix.SYS_CHDIR, unix.SYS_EXECVE)
 }
 
-// pathlessSyscalls returns those of allowedSyscalls that name no file.
+// pathlessSyscalls returns the subset of allowedSyscalls that take no path.
 func pathlessSyscalls() []uint32 {
 	return []uint32{
 		// Open files.

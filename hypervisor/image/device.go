@@ -88,7 +88,7 @@ func (d *Device) handshake() error {
 	return err
 }
 
-// request sends a command and reads its reply. p is what is written, or is to be read.
+// request sends a command and reads its reply. p holds the data to write, or receives the data read.
 func (d *Device) request(command uint16, p []byte, offset int64) error {
 	be := binary.BigEndian
 	var head [28]byte
@@ -114,7 +114,7 @@ func (d *Device) request(command uint16, p []byte, offset int64) error {
 	case command == nbdRead:
 		_, err = io.ReadFull(d.conn, p)
 	}
-	if errors.Is(err, io.EOF) { // the end of the connection, which callers must not take for the end of the disk
+	if errors.Is(err, io.EOF) { // the connection closed; callers must not mistake this for the end of the disk
 		return io.ErrUnexpectedEOF
 	}
 	return err

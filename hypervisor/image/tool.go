@@ -71,8 +71,8 @@ func (t *tool) standalone(path string, format Format) string {
 }
 
 // disk lets the tool read all layers of a disk and write the given files, and returns the disk's name. The name gives
-// every file and its format, so the names of backing files in headers decide nothing. Only the written files are opened
-// by d.Through, because the tools refuse an export below a header that names a backing file.
+// every file and its format, so the names of backing files in headers are ignored. Only the written files are opened by
+// d.Through, because the tools refuse an export below a header that names a backing file.
 func (t *tool) disk(d *hypervisor.Disk, written ...string) string {
 	export := func(socket, name string) node {
 		fd := strconv.Itoa(t.command.Connection(socket))

@@ -15,7 +15,7 @@ import (
 
 var errCutOff = fmt.Errorf("%w: the image is damaged or cut off", ErrFormat)
 
-// Verify is like Inspect, and also refuses an image that is cut off. qemu 7.2 reads what lies after the end of a file
+// Verify is like Inspect, and also refuses an image that is truncated. qemu 7.2 reads what lies after the end of a file
 // as zeros, and converts such an image without an error.
 func Verify(ctx context.Context, path string) (Info, error) {
 	info, err := Inspect(path)

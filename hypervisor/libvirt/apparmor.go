@@ -92,8 +92,8 @@ func (d *Driver) unfreeze(dom lv.Domain, layers ...string) error {
 	return apparmor.OfLibvirt.Unfreeze(formatUUID(dom.UUID), layers...)
 }
 
-// awaitTurn waits until no other disk of a VM is being merged, and returns a function that ends the turn. At the end of
-// a merge the daemon freezes all layers of the VM again, which would fail the other merge.
+// awaitTurn waits until no other disk of a VM is being merged, and returns a function that releases the lock. At the
+// end of a merge the daemon freezes all layers of the VM again, which would fail the other merge.
 func (d *Driver) awaitTurn(ctx context.Context, name string) (end func(), err error) {
 	for d.host.appArmor {
 		mine := make(chan struct{})

@@ -13,7 +13,7 @@ import (
 func (d *Driver) cpuXML(s *hypervisor.Spec) *lx.DomainCPU {
 	cpu := &lx.DomainCPU{Mode: "host-passthrough", Check: "none"}
 	if d.cfg.CPUModel != "" {
-		// The daemon notes the features that the guest gets at its start, and a restore asks for these.
+		// libvirtd records the guest's CPU features at start, and requires them on restore.
 		cpu.Mode, cpu.Match = "custom", "exact"
 		cpu.Model = &lx.DomainCPUModel{Fallback: "forbid", Value: d.cfg.CPUModel}
 	} else if d.host.accel == hypervisor.AccelTCG {
@@ -37,7 +37,8 @@ func (d *Driver) cpuXML(s *hypervisor.Spec) *lx.DomainCPU {
 		// the sizes of the caches would be missing, and programs with glibc abort. This feature lies beyond them.
 		cpu.Features = append(cpu.Features, lx.DomainCPUFeature{Policy: "require", Name: "xsaveerptr"})
 	}
-	if s.ThreadsPerCore > 1 && d.host.topoext && cpu.Model == nil { // or a guest on AMD takes threads for cores
+	// otherwise a guest on AMD mistakes threads for cores
+	if s.ThreadsPerCore > 1 && d.host.topoext && cpu.Model == nil {
 		cpu.Features = append(cpu.Features, lx.DomainCPUFeature{Policy: "require", Name: "topoext"})
 	}
 	return cpu

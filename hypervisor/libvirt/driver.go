@@ -47,7 +47,7 @@ type Config struct {
 	TranslationCache int
 	// Cgroups holds the groups for Spec.Account. Nil leaves each VM in a group of its own.
 	Cgroups *cgroup.Tree
-	// Log receives what is not returned to a caller, such as lost connections.
+	// Log receives errors that are not returned to a caller, such as lost connections.
 	Log *slog.Logger
 }
 
@@ -324,7 +324,7 @@ func (d *Driver) Get(ctx context.Context, name string) (hypervisor.VM, error) {
 	return m, nil
 }
 
-// inactive returns the description for the next start of a VM, and live that of the current run.
+// inactive returns a VM's domain XML for its next start. live returns the XML of the current run.
 func inactive(l *lv.Libvirt, dom lv.Domain) (*libvirtxml.Domain, error) {
 	return readXML(l, dom, lv.DomainXMLInactive|lv.DomainXMLSecure)
 }

@@ -13,8 +13,9 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Neither libvirt nor qemu has a call that takes a PCI device from a guest. So the driver does what the guest would do:
-// it writes to the registers of ACPI hotplug (docs/specs/acpi_pci_hotplug.rst and hw/acpi/pcihp.c of qemu).
+// Neither libvirt nor qemu has a call that forcibly removes a PCI device from a guest. So the driver does what the
+// guest would do: it writes to the registers of ACPI hotplug (docs/specs/acpi_pci_hotplug.rst and hw/acpi/pcihp.c of
+// qemu).
 const (
 	ejectRegister  = 0x08 // a bit for each slot of the selected bus; a port of PCI Express has only the first
 	selectRegister = 0x10
@@ -28,7 +29,7 @@ var (
 	decimal      = regexp.MustCompile(`^(\d+)\s*$`)
 )
 
-// EjectDisk takes a disk from a guest that does not release it; see hypervisor.Driver.
+// EjectDisk forcibly removes a disk from a guest that does not release it; see hypervisor.Driver.
 func (d *Driver) EjectDisk(ctx context.Context, name, serial string) error {
 	present := func(x *lx.Domain) bool { return findDisk(x, serial) != nil }
 	if err := d.eject(ctx, name, diskAlias+serial, present); err != nil {
@@ -37,7 +38,7 @@ func (d *Driver) EjectDisk(ctx context.Context, name, serial string) error {
 	return d.DetachDisk(ctx, name, serial)
 }
 
-// EjectNIC takes a network interface from a guest; see hypervisor.Driver.
+// EjectNIC forcibly removes a network interface from a guest; see hypervisor.Driver.
 func (d *Driver) EjectNIC(ctx context.Context, name, mac string) error {
 	present := func(x *lx.Domain) bool { return findNIC(x, mac) != nil }
 	if err := d.eject(ctx, name, aliasOfNIC(mac), present); err != nil {

@@ -93,7 +93,7 @@ func (d *Driver) sameHardware(x, saved *lx.Domain) bool {
 	return describe(x) == describe(saved)
 }
 
-// addMachines records those boards of a list that are versions of the default one. Only they have PCI Express.
+// addMachines records the listed machine types that are versions of the default one. Only they have PCI Express.
 func (h *host) addMachines(list []lx.CapsGuestMachine) {
 	for _, m := range list {
 		if strings.HasPrefix(strings.TrimPrefix(m.Name, "pc-")+"-", h.machine+"-") {
@@ -151,7 +151,7 @@ func compareMachines(a, b string) int {
 	return cmp.Or(cmp.Compare(version(a), version(b)), cmp.Compare(a, b))
 }
 
-// checkSettings returns an error if the host cannot give guests what the settings name.
+// checkSettings returns an error if the host cannot provide the configured guest hardware.
 func (h *host) checkSettings(cfg Config) error {
 	var lacks []string
 	if lack := h.lacks(cfg.CPUModel, ""); lack != "" {

@@ -27,7 +27,7 @@ const firstUID, uids = 0x7000_0000, 0x0ffe_0000
 
 const kvmDevice = "/dev/kvm"
 
-// uidOf returns the user id of a VM. It follows from the name, so that nothing has to be stored, and so that a file
+// uidOf returns the user id of a VM. It is derived from the name, so that nothing has to be stored, and so that a file
 // which a former VM has left behind does not pass to the next.
 func uidOf(name string) uint32 {
 	sum := sha256.Sum256([]byte("emulator\x00" + name))
@@ -147,7 +147,7 @@ func (d *Driver) lend(path string, uid uint32, perm acl.Perm) error {
 	return nil
 }
 
-// takeBack ends the loan of a file, except to the user that several emulators have.
+// takeBack revokes access that lend granted, except for the user that several emulators share.
 func (d *Driver) takeBack(path string, uid uint32) {
 	if uid == d.host.uid {
 		return
@@ -158,7 +158,7 @@ func (d *Driver) takeBack(path string, uid uint32) {
 	}
 }
 
-// takeBackShareable ends the loans of the shareable disks among some disks of a VM.
+// takeBackShareable revokes a VM's access to the shareable ones among the given disks.
 func (d *Driver) takeBackShareable(x *lx.Domain, disks ...lx.DomainDisk) {
 	for _, disk := range disks {
 		if disk.Shareable != nil {

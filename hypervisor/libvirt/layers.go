@@ -275,7 +275,7 @@ func defineKey(l *lv.Libvirt, d *hypervisor.Disk) error {
 	return l.SecretSetValue(secret, []byte(d.Key), 0)
 }
 
-// ForgetKey takes the key of a disk from the daemon; see hypervisor.Driver.
+// ForgetKey removes the key of a disk from the daemon; see hypervisor.Driver.
 func (d *Driver) ForgetKey(ctx context.Context, serial string) error {
 	return d.call(ctx, "forget key of", serial, func(l *lv.Libvirt) error {
 		var id lv.UUID

@@ -213,7 +213,7 @@ func arrangeAsSaved(x, saved *lx.Domain) error {
 	if saved.OS == nil || had == nil || len(have.Disks) != len(had.Disks) {
 		return errors.New("the VM had other disks")
 	}
-	x.OS.Type, x.CPU = saved.OS.Type, saved.CPU // with the version of the board
+	x.OS.Type, x.CPU = saved.OS.Type, saved.CPU // includes the machine type version
 	if x.CPU != nil {
 		x.CPU.Check = "none" // see checkFeatures
 	}
@@ -243,8 +243,8 @@ func arrangeAsSaved(x, saved *lx.Domain) error {
 	return nil
 }
 
-// memoryArguments returns the emulator's arguments for a memory file, if there is one. They win over those of the
-// daemon.
+// memoryArguments returns the emulator's arguments for a memory file, if there is one. They override the daemon's
+// arguments.
 func memoryArguments(s *hypervisor.Spec, share string) []string {
 	if s.MemoryFile == "" {
 		return nil

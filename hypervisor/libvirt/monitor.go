@@ -116,7 +116,7 @@ func (d *Driver) emulatorDir(ctx context.Context, name string) (string, error) {
 	return dir.Name(), dir.Chmod(0o700)
 }
 
-// giveToEmulator gives a file in the directory of an emulator to the owner of that directory.
+// giveToEmulator transfers ownership of a file in the directory of an emulator to the owner of that directory.
 func giveToEmulator(path string) error {
 	var dir syscall.Stat_t
 	if err := syscall.Stat(filepath.Dir(path), &dir); err != nil {

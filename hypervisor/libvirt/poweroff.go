@@ -23,7 +23,7 @@ const (
 	traceRunState    = "runstate_set"
 )
 
-// tracePower makes the emulator of a VM log who ends the VM.
+// tracePower makes the emulator of a VM log what caused the shutdown.
 func tracePower(x *lx.Domain) {
 	if x.QEMUCommandline == nil {
 		x.QEMUCommandline = new(lx.DomainQEMUCommandline)

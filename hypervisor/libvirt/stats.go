@@ -41,7 +41,8 @@ func (d *Driver) Stats(ctx context.Context, name string) (hypervisor.Stats, erro
 			MemoryRSS: int64(numbers["balloon.rss"]) << 10}
 		for _, disk := range x.Devices.Disks {
 			at := blocks[disk.Target.Dev]
-			if _, counted := numbers[at+"rd.reqs"]; !counted { // libvirt omits what a busy emulator has not told
+			// libvirt omits statistics that a busy emulator did not report
+			if _, counted := numbers[at+"rd.reqs"]; !counted {
 				return fmt.Errorf("%w: the disk %s has no statistics now", hypervisor.ErrState, disk.Target.Dev)
 			}
 			s.Disks = append(s.Disks, hypervisor.DiskStats{

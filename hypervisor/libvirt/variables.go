@@ -64,7 +64,7 @@ func readVariables(path string) ([]byte, error) {
 	return store, err
 }
 
-// seedVariables gives a VM the variables of its description, unless the VM has a store.
+// seedVariables initializes a VM's UEFI variables from its spec, unless it already has a variable store.
 func seedVariables(s *hypervisor.Spec) error {
 	path := variablesPath(s.Name)
 	if _, err := os.Lstat(path); err == nil || len(s.Boot.Variables) == 0 {

@@ -190,7 +190,7 @@ func (d *Driver) Watch(ctx context.Context) <-chan hypervisor.Event {
 	return w.events
 }
 
-// unwatch ends a watcher, unless it has ended already. The caller holds h.mu.
+// unwatch closes a watcher, unless it is closed already. The caller holds h.mu.
 func (h *Host) unwatch(w *watcher) {
 	if h.watchers[w] {
 		delete(h.watchers, w)

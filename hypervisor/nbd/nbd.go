@@ -64,7 +64,7 @@ const (
 // Limits of a connection.
 const (
 	maxOption      = 8 << 10
-	maxRequests    = 32 // at a time; more than qemu sends, so that the end of its connection is seen at once
+	maxRequests    = 32 // concurrent requests; more than qemu sends, so that the end of its connection is seen at once
 	maxData        = 32 << 20
 	maxNegotiation = time.Minute
 )
