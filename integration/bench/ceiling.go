@@ -29,8 +29,8 @@ const (
 	blockSize   = 4 * kib
 )
 
-// startCeiling starts the server of ceilingFlag or relayFlag as a process of its own, so that its CPU time can be told
-// from that of the clients.
+// startCeiling starts the server of ceilingFlag or relayFlag as a process of its own, so that its CPU time can be
+// measured separately from the clients.
 func startCeiling(flag, dir string) (t *target, stop func(), err error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -99,7 +99,7 @@ func (p *pair) measureIdle(d time.Duration) {
 	}
 }
 
-// workload is what the clients of a comparison do. The clients are spread evenly over the nodes.
+// workload is the client activity in a comparison. The clients are spread evenly over the nodes.
 type workload struct {
 	title   string
 	clients [2]int

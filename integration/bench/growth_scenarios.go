@@ -56,7 +56,7 @@ func growNodes(ctx context.Context, c config, opts harness.Options, clusters int
 	return nil
 }
 
-// tinyBody is the size of a body that lies in its record, so that a request needs only the index.
+// tinyBody is the size of an object that is stored inline, so that a request needs only the object index.
 const tinyBody = 64
 
 const growthPrefix = "photos/2026/camera-of-sally/" // makes keys of 40 bytes

@@ -81,7 +81,7 @@ func (r *resident) calls(page string) []tenant.Call {
 	}
 }
 
-// measure has a number of clients make calls in turn. A call that fails ends the measurement with an error.
+// measure runs clients that cycle through the calls. A call that fails ends the measurement with an error.
 func (r *resident) measure(ctx context.Context, d time.Duration, clients int, calls ...tenant.Call) (sample, error) {
 	workers := make([]worker, clients)
 	for i := range workers {
@@ -149,8 +149,8 @@ func (r *resident) flood(ctx context.Context) (stop func() (served, refused int6
 	}
 }
 
-// runTenants measures what a tenant A, who is full or who floods the server, does to a modest tenant B. It returns an
-// error if a goal is missed.
+// runTenants measures how a tenant A, who is at its quota or floods the server, affects a modest tenant B. It returns
+// an error if a goal is missed.
 func runTenants(ctx context.Context, c config, opts harness.Options) error {
 	opts.Args = append(opts.Args, "--hypervisor", "test")
 	var b [2]*resident // alone on a server, and beside A on another
@@ -221,7 +221,7 @@ func printMemory(t *target, when string) error {
 	return err
 }
 
-// compareCosts measures the CPU time of each of B's calls on both servers, in turns.
+// compareCosts measures the CPU time of each of B's calls on both servers, alternately.
 func compareCosts(ctx context.Context, c config, b [2]*resident) error {
 	var missed []string
 	idle, before := 15*c.duration, [2]time.Duration{b[0].usage().CPU, b[1].usage().CPU}
@@ -259,7 +259,7 @@ func compareCosts(ctx context.Context, c config, b [2]*resident) error {
 	return nil
 }
 
-// compareTails measures the mix of B's calls without and with a flood of A, in turns.
+// compareTails measures the mix of B's calls without and with a flood of A, alternately.
 func compareTails(ctx context.Context, c config, a, b *resident) (missed error) {
 	var ratios, imports []float64
 	var peak int64

@@ -63,7 +63,7 @@ func Ext4(t testing.TB, dir string, size int64) {
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 }
 
-// Fill takes all free space of the file system of dir, as another program might. release gives the space back.
+// Fill uses up all free space of the file system of dir, as another program might. release gives the space back.
 func Fill(t testing.TB, dir string) (release func()) {
 	t.Helper()
 	f := testutil.MustGet(os.CreateTemp(dir, "filler"))(t)
@@ -130,8 +130,8 @@ func (d *Disk) Mount(t testing.TB, dir string) {
 	t.Cleanup(func() { d.Set(None); d.Unmount() })
 }
 
-// newServer keeps the connection to the kernel from child processes. go-fuse 2.12 lets them inherit it, and then the
-// file system does not end with the test's process.
+// newServer prevents child processes from inheriting the FUSE connection. go-fuse 2.12 lets them inherit it, and then
+// the file system does not end with the test's process.
 func newServer(files fuse.RawFileSystem, dir string, o *fuse.MountOptions) (*fuse.Server, error) {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()

@@ -15,7 +15,7 @@ import (
 // guests miss their timeouts.
 const overcommit = 1.25
 
-// machine is what the suites share.
+// machine describes the resources that the suites share.
 type machine struct {
 	cores float64
 	gib   int

@@ -89,7 +89,7 @@ pg1-path=%[3]s
 `, repository, p.dir, p.data), 0o644))
 }
 
-// Destroy ends the database at once, and deletes its files.
+// Destroy kills the database at once, and deletes its files.
 func (p *Postgres) Destroy() {
 	if _, err := os.Stat(p.data + "/postmaster.pid"); err == nil {
 		p.run(p.bin+"/pg_ctl", "stop", "--mode", "immediate")

@@ -28,7 +28,7 @@ var layers = map[string][]string{
 	// Shared by the front ends: the HTTP server, signatures, and the Query protocol.
 	"awshttp": {"awshttp/...", "core/base/...", "core/resource/...", "core/identity/iam"},
 
-	// Within core, groups says who may import whom. These lines say what a package of core may import from outside.
+	// Within core, the variable groups defines the allowed imports. These lines cover imports from outside core.
 	"core/base":            {},
 	"core/base/controller": {"storage/kv"},
 

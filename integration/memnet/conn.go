@@ -116,7 +116,7 @@ func (c *conn) send(data []byte) {
 	c.out.changed.broadcast()
 }
 
-// CloseWrite is like that of [net.TCPConn].
+// CloseWrite behaves as in [net.TCPConn].
 func (c *conn) CloseWrite() error {
 	c.n.mu.Lock()
 	defer c.n.mu.Unlock()

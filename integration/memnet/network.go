@@ -141,7 +141,7 @@ func listenerName(network, address string, at netip.AddrPort) string {
 	return at.String()
 }
 
-// Listen is like that of [net.ListenConfig], for "tcp" and "unix".
+// Listen behaves as in [net.ListenConfig], for "tcp" and "unix".
 func (h Host) Listen(_ context.Context, network, address string) (net.Listener, error) {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
@@ -163,7 +163,7 @@ func (h Host) Listen(_ context.Context, network, address string) (net.Listener, 
 	return nil, &net.OpError{Op: "listen", Net: network, Addr: l.Addr(), Err: err}
 }
 
-// DialContext is like that of [net.Dialer], for "tcp" and "unix".
+// DialContext behaves as in [net.Dialer], for "tcp" and "unix".
 func (h Host) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	to, err := h.resolve(network, address)
 	if err != nil {
@@ -234,7 +234,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// SetDeadline is like that of [net.TCPListener].
+// SetDeadline behaves as in [net.TCPListener].
 func (l *listener) SetDeadline(t time.Time) error {
 	l.n.mu.Lock()
 	defer l.n.mu.Unlock()

@@ -107,7 +107,7 @@ func (c *Client) Do(call Call) (Body, error) {
 // Body is a document in XML or JSON.
 type Body []byte
 
-// Text returns the text of the first element or string member that has a name, or "".
+// Text returns the text of the first element or string field with the given name, or "".
 func (b Body) Text(name string) string {
 	for _, marks := range [][2]string{{"<" + name + ">", "<"}, {`"` + name + `":"`, `"`}} {
 		if _, rest, ok := bytes.Cut(b, []byte(marks[0])); ok {
@@ -118,7 +118,7 @@ func (b Body) Text(name string) string {
 	return ""
 }
 
-// Texts returns the texts of all elements or string members that have a name, in the order of the document.
+// Texts returns the texts of all elements or string fields with the given name, in the order of the document.
 func (b Body) Texts(name string) (all []string) {
 	for _, marks := range [][2]string{{"<" + name + ">", "<"}, {`"` + name + `":"`, `"`}} {
 		for _, rest := range strings.Split(string(b), marks[0])[1:] {

@@ -20,8 +20,9 @@ type Holdings struct {
 	Bucket                           string // the first one
 }
 
-// Fill gives an empty account resources of the kinds of which it may have hundreds or more. count gets the number that
-// the default quotas leave room for, and returns how many to create. The server must run with --hypervisor test.
+// Fill populates an empty account with resources of the kinds of which it may have hundreds or more. count gets the
+// number that the default quotas leave room for, and returns how many to create. The server must run with --hypervisor
+// test.
 func (c *Client) Fill(ctx context.Context, count func(quota int) int) (h Holdings, err error) {
 	text := func(call Call, name string) string {
 		body, failed := c.Do(call)

@@ -18,7 +18,7 @@ import (
 // report a hang, not to measure speed.
 const Timeout = 2 * time.Minute
 
-// Must ends the test if err is not nil.
+// Must fails the test if err is not nil.
 func Must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
@@ -38,7 +38,7 @@ func MustGet[T any](v T, err error) func(testing.TB) T {
 	}
 }
 
-// Eventually calls ok until it returns true, and ends the test after Timeout. what describes the awaited state.
+// Eventually calls ok until it returns true, and fails the test after Timeout. what describes the awaited state.
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	EventuallySucceeds(t, what, func() error {

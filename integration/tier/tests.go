@@ -29,7 +29,7 @@ func Find(fsys fs.FS) ([]Test, error) {
 	err := fs.WalkDir(fsys, ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case name != "." && d != nil && d.IsDir() && (err != nil || ignored(fsys, name)):
-			return fs.SkipDir // also the data directory of a server that another user has run
+			return fs.SkipDir // this includes data directories of servers run by another user
 		case err != nil || !strings.HasSuffix(name, "_test.go"):
 			return err
 		}
