@@ -24,8 +24,9 @@ import (
 // one. So this process counts instead. It reads the size of each table several times a second, which costs one system
 // call. Only a table that is large enough for an owner to have reached its limit is read in full: a census.
 //
-//   - A connection counts for the guest that began it. If no guest here did, it counts for the guest that has accepted
-//     it. So packets that nobody replies to do not use up the limit of their target; the kernel evicts their entries.
+//   - A connection is charged to the guest that began it. If no guest here did, it is charged to the guest that has
+//     accepted it. So packets that nobody replies to do not use up the limit of their target; the kernel evicts their
+//     entries.
 //   - An owner at its limit gets no new connections, and keeps those that it has.
 //   - An owner can pass its limit between two counts. If the guests then hold more than their budget, the census
 //     deletes what owners have above the limit.
@@ -60,7 +61,7 @@ func share(size int, used map[string]int) int {
 	return free / (left + 1)
 }
 
-// census holds what is known of one table. Only the goroutine that watches the table uses it.
+// census holds the connection counts of one conntrack table. Only the goroutine that watches the table uses it.
 type census struct {
 	counter link.FlowCounter
 	kind    string // kind of the owners, for the log
@@ -296,7 +297,7 @@ func ignoreClosed(err error) error {
 }
 
 // beginCensus makes the watchers count the connections of a namespace, which must have its rules. A nil namespace means
-// that of the host.
+// the host's namespace.
 func beginCensus(c *atomic.Pointer[census], ns *link.Namespace, kind string) error {
 	if c.Load() != nil {
 		return nil

@@ -20,7 +20,7 @@ const (
 	// routerLifetime is how long guests keep their IPv6 default route while the server is down.
 	routerLifetime    = 18 * time.Hour
 	advertiseInterval = time.Minute
-	// dhcpCost is how many packets of packetRate a DHCPv6 message counts for.
+	// dhcpCost is the cost of one DHCPv6 message, in packets of packetRate.
 	dhcpCost = 50
 )
 

@@ -16,7 +16,7 @@ func (i Interface) limiter() link.Limiter { return link.Limiter(tail(i.instance(
 // isLimited reports whether the tap of an interface is to have a limiter.
 func (n *network) isLimited(i Interface) bool { return i.Mbps > 0 && !n.host.noLimiters.Load() }
 
-// limit gives a tap the bandwidth of its interface. On a kernel that cannot do that, guests run without limits.
+// limit applies an interface's bandwidth limit to its tap. On a kernel that cannot do that, guests run without limits.
 func (n *network) limit(tap netlink.Link, i Interface) error {
 	if n.isLimited(i) {
 		if n.limiters != nil {
