@@ -93,7 +93,7 @@ func onNewGroup(ctx context.Context, c *call, in *model.CreateAutoScalingGroupTy
 	return c, cmp.Or(err, refusal)
 }
 
-// requireOn requires the action on a group. The error may say that the group does not exist.
+// requireOn requires permission for the action on a group. The error may say that the group does not exist.
 func (c *call) requireOn(ctx context.Context, name string, keys map[string][]string) (autoscaling.Ref, error) {
 	g, err := c.find(ctx, name)
 	if ec2policy.StoreFailure(err) != nil {
@@ -106,7 +106,7 @@ func (c *call) requireOn(ctx context.Context, name string, keys map[string][]str
 	return g.Ref, err
 }
 
-// onTags requires the action on each group, with the tags that the request has for that group.
+// onTags requires permission for the action on each group, with the tags that the request has for that group.
 func onTags[In any](ctx context.Context, c *call, _ In) (_ *call, err error) {
 	p, byGroup := c.Input().Params(), map[string][]tags.Tag{}
 	for n := range c.Input().Values("Tags.member.*.Key") {

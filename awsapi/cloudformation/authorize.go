@@ -60,7 +60,7 @@ func (c *call) requireOn(ctx context.Context, name string) error {
 	return nil
 }
 
-// requireAlso requires another action on the stack.
+// requireAlso requires permission for another action on the stack.
 func (c *call) requireAlso(action string) {
 	resource := c.stack.ARN
 	if !c.stored() { // as in AWS

@@ -230,7 +230,7 @@ func deleteStack(ctx context.Context, c *call, in *model.DeleteStackInput) (*non
 	return nil, c.stacks.Delete(ctx, c.stack, op)
 }
 
-// rollBack begins a rollback from one of the given statuses, and returns the id of the operation.
+// rollBack starts a rollback from one of the given statuses, and returns the id of the operation.
 func (c *call) rollBack(ctx context.Context, from ...string) (string, error) {
 	if c.stack.Parent != "" && c.stack.Operation.Held {
 		return "", template.Invalid("%s cannot be invoked on child stacks. Use the root stack.", c.Action)

@@ -113,7 +113,7 @@ func nestedInput(r *stack.Request) map[string]string {
 	return in
 }
 
-// invokeNested begins an operation on a nested stack. The token of the operation tells which step has begun it.
+// invokeNested starts an operation on a nested stack. The token of the operation tells which step has begun it.
 func (s *service) invokeNested(ctx context.Context, r *stack.Request, action string, in map[string]string) error {
 	in["StackName"], in["ClientRequestToken"] = cmp.Or(r.ID, nestedName(r)), r.StepID
 	_, err := s.Invoke(context.WithValue(ctx, parentKey{}, r), r, "cloudformation", action, in)

@@ -112,7 +112,7 @@ func (c *call) detect(ctx context.Context, only ...string) ([]*stack.Drift, erro
 	return c.stacks.DetectDrift(ctx, who, c.stack, only)
 }
 
-// detectStackDrift responds when the detection is complete. Its id belongs to the stack, which keeps the last result.
+// detectStackDrift responds when the detection is complete. Its id is the stack's id, which keeps the last result.
 func detectStackDrift(
 	ctx context.Context, c *call, in *model.DetectStackDriftInput,
 ) (*model.DetectStackDriftOutput, error) {

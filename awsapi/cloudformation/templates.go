@@ -110,7 +110,7 @@ func optionalText(v any) *string {
 	return new(template.Text(v))
 }
 
-// validateTemplate checks what does not depend on the values of parameters.
+// validateTemplate checks what does not depend on the parameter values.
 func validateTemplate(
 	ctx context.Context, c *call, _ *model.ValidateTemplateInput,
 ) (*model.ValidateTemplateOutput, error) {

@@ -22,8 +22,8 @@ const (
 	maxValue      = 40 << 10  // more than any policy may have
 	shortValue    = 256       // short value of a value of a refused call
 
-	// The record of a refused call is small, because anybody can make such calls. Beyond refusedItems its lists keep
-	// only their first item, and beyond refusedMembers it gets no further fields.
+	// Records of rejected calls are kept small, because anyone can make such calls. Past refusedItems bytes, lists keep
+	// only their first item. Past refusedMembers bytes, no more fields are added.
 	refusedItems      = 2 << 10
 	refusedMembers    = 6 << 10
 	refusedParameters = 8 << 10 // in JSON
@@ -75,14 +75,14 @@ type cleaner struct {
 	record  *audit.Record    // collects the resources that the fields refer to
 	secrets awshttp.Redactor // may be nil
 	refused bool
-	hid     bool // there was a secret
-	echoes  bool // the request had one of secrets, which the response may repeat in any encoding
-	longest int  // bytes of a value
+	hid     bool // a secret was redacted
+	echoes  bool // the request contained a known secret, which the response may repeat in any encoding
+	longest int  // maximum value length in bytes
 	spent   int  // approximate output size so far, in bytes
 	types   map[ids.Kind]string
 }
 
-// document returns the fields of a request or a response as a record has them, or nil if there are none. The result has
+// document returns the fields of a request or a response in audit record form, or nil if there are none. The result has
 // at most maxParameters bytes in JSON.
 func (c *cleaner) document(members map[string]any) map[string]any {
 	if attribute, _ := members["Attribute"].(string); strings.EqualFold(attribute, "userData") &&
@@ -115,7 +115,7 @@ func clipValue(text string, most int) string {
 // template chooses what counts as a secret, and must not hide these.
 var neverSecret = regexp.MustCompile(`(Name|Arn|ARN|Id)s?$|Policy$|PolicyDocument$|Boundary$|Cidr|^IpProtocol$`)
 
-// redact hides the secrets of a service that calls for a principal.
+// redact hides the secrets known to a service, such as CloudFormation, that calls on a principal's behalf.
 func (c *cleaner) redact(text string) string {
 	if c.secrets == nil {
 		return text

@@ -181,8 +181,8 @@ func aboutObjects(e *awshttp.Event) bool {
 	return false
 }
 
-// operatorReads reports whether a call is one of the many by which the operator's commands look through all accounts,
-// or by which the console follows the state of the server.
+// operatorReads reports whether a call is a routine read by the operator's commands, which scan all accounts, or by the
+// console, which polls the server's state.
 func operatorReads(e *awshttp.Event) bool {
 	if e.Service == "admin" {
 		// GetOwnAccess is always recorded, because it is how a thief would find out what a stolen key can do.

@@ -74,7 +74,7 @@ type member struct {
 	item     *member // if it is a list
 }
 
-// reset forgets a response.
+// reset drops a response.
 func (t *translator) reset() {
 	for _, m := range t.seen {
 		m.xml, m.json = nil, nil

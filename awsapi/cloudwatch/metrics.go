@@ -32,7 +32,7 @@ func (s *service) putMetricData(ctx context.Context, r *request, in *model.PutMe
 	return none{}, s.metrics.Put(ctx, r.Who.AccountID, in.Namespace, data)
 }
 
-// allData returns the data with and without entities. An entity is no part of a metric's identity, and is not stored.
+// allData returns the data with and without entities. An entity is not part of a metric's identity, and is not stored.
 func allData(in *model.PutMetricDataInput) ([]model.MetricDatum, error) {
 	const maxData = 1000
 	all := slices.Clip(in.MetricData)

@@ -31,7 +31,7 @@ type call struct {
 	dashboards []*dashboard.Dashboard
 }
 
-// require requires the request's action, and further ones, on a resource that has some tags.
+// require requires permission for the request's action and any extra actions on a resource with the given tags.
 func require(r *request, arn string, own map[string]string, keys tags.Conditions, further []string) {
 	q := iam.Request{Resource: arn, Context: maps.Collect(maps.All(keys))}
 	tags.AddResource(q.Context, tags.FromMap(own))
@@ -48,7 +48,7 @@ func toTag(given []model.Tag) []string {
 	return []string{"cloudwatch:TagResource"}
 }
 
-// find requires the request's action, and further ones, on some alarms.
+// find requires permission for the request's action and any extra actions on the given alarms.
 func (s *service) find(r *request, names []string, keys tags.Conditions, further ...string) (call, error) {
 	c := call{request: r}
 	if len(names) == 0 {

@@ -112,7 +112,7 @@ func (s *service) each(ctx context.Context, q *query, found func(*item) error) e
 
 // newPager returns a pager whose tokens are valid only for the same request, which must come without its token.
 func newPager[T any](request any, token *string, limit int) (*awshttp.Pager[T], error) {
-	text, _ := json.Marshal(request) // it was decoded from JSON
+	text, _ := json.Marshal(request) // cannot fail: it was decoded from JSON
 	return awshttp.NewPager[T](strconv.FormatUint(xxhash.Sum64(text), 36), opt.Value(token), limit,
 		errs.New(errs.Invalid, "InvalidNextTokenException", "The pagination token is not one of this request."))
 }

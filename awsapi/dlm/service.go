@@ -80,7 +80,7 @@ func (s *service) arn(r *awsjson.Request, id string) string {
 	return lifecycle.ARN(s.env.Region, r.Who.AccountID, id)
 }
 
-// find requires the action on the policy with an id or an ARN, with the given tags.
+// find requires permission for the action on the policy with an id or an ARN, with the given tags.
 func (s *service) find(r *awsjson.Request, name string, given []tags.Tag) (call, error) {
 	id, keys := strings.TrimPrefix(name, s.arn(r, "")), tags.OfRequest(given)
 	p, err := lifecycle.Load(r.Tx, id)

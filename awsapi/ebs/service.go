@@ -116,7 +116,7 @@ func onSnapshot[In, Out any](
 	}, perform)
 }
 
-// require requires the request's action on a snapshot.
+// require requires permission for the request's action on a snapshot.
 func (s *service) require(ctx context.Context, r *awsjson.Request, id string) error {
 	if ids.Check(ids.Snapshot, id) != nil {
 		return exception(validation, "INVALID_SNAPSHOT_ID", "The snapshot ID '%.64s' is not valid.", id)

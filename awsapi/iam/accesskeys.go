@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/preset"
 )
 
-// createAccessKeyRequest has two parameters more than AWS's, by which the operator imports keys that clients already
-// use.
+// createAccessKeyRequest extends AWS's request with two parameters, with which the operator imports keys that clients
+// already use.
 type createAccessKeyRequest struct {
 	model.CreateAccessKeyRequest
 	id, secret *string

@@ -149,7 +149,7 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	}
 	e, err := c.iam.Entity(ctx, c.on)
 	c.note(err)
-	if err != nil || kindOfARN(e.ARN) == 0 && k == iam.KindUser && !mayBeRoot { // the root is no user in IAM
+	if err != nil || kindOfARN(e.ARN) == 0 && k == iam.KindUser && !mayBeRoot { // the root is not an IAM user
 		return k.NotFound(c.on.Name)
 	}
 	c.entity, c.on, c.ask.Resource = e, e.Holder(), e.ARN

@@ -59,7 +59,7 @@ type call struct {
 	on     iam.Holder  // the entity that the action is about
 	entity iam.Entity  // the same, as it was when the request was authorized
 	ask    iam.Request // the request that was authorized
-	unread error       // see note
+	unread error       // a metadata store read error; see the method note
 
 	region      string
 	remoteAdmin bool // see awshttp.Config

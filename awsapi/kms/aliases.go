@@ -37,7 +37,8 @@ type move struct {
 	from, to       kms.Key
 }
 
-// findMove requires the action on an alias, on the key that has it if it exists, and on the target unless that is "".
+// findMove requires permission for the action on an alias, on the key that has it if it exists, and on the target
+// unless that is "".
 func (s *service) findMove(
 	ctx context.Context, r *awsjson.Request, alias string, exists bool, target string,
 ) (m move, err error) {

@@ -73,7 +73,7 @@ func onKey[In, Out any](s *service, perform func(context.Context, call, In) (Out
 	}, perform)
 }
 
-// find returns the key with a name. It does not ask for permission.
+// find returns the key with the given name. It does not ask for permission.
 func (s *service) find(ctx context.Context, r *awsjson.Request, name string) (kms.Key, error) {
 	if aliasIn(name) != "" && !takesAlias(r.Action) {
 		return kms.Key{}, errs.New(errs.Invalid, "InvalidArnException",

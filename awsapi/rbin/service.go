@@ -63,7 +63,7 @@ type call struct {
 	rule *records.Rule
 }
 
-// find requires the action on the rule with an ID, with the given tags.
+// find requires permission for the action on the rule with an ID, with the given tags.
 func (s *service) find(ctx context.Context, r *awsjson.Request, id string, given []tags.Tag) (call, error) {
 	keys := tags.OfRequest(given)
 	rule, err := s.recycleBin.Rule(ctx, r.Who.AccountID, id)

@@ -95,7 +95,7 @@ func listResourceRecordSets(
 type change struct {
 	account string
 	private bool
-	micros  int64 // since 1970
+	micros  int64 // Unix microseconds
 }
 
 func (c change) id() string {

@@ -82,7 +82,7 @@ func location(path string) *string { return new("https://route53.amazonaws.com/2
 // bare returns an ID without a prefix such as /hostedzone/.
 func bare(id string) string { return id[strings.LastIndexByte(id, '/')+1:] }
 
-// require requires the request's action on a resource, which has some tags.
+// require requires permission for the request's action on a resource with the given tags.
 func require(r *awsjson.Request, resource string, have map[string]string, in any) {
 	keys := conditions(in)
 	tags.AddResource(keys, tags.FromMap(have))

@@ -74,7 +74,7 @@ type call struct {
 	tx  table.Tx // for the account of the secret
 }
 
-// find requires the request's action, and further actions, on the secret that id refers to.
+// find requires permission for the request's action and any extra actions on the secret that id refers to.
 func (s *service) find(ctx context.Context, r *awsjson.Request, id string, in any, further ...string) (call, error) {
 	found, err := s.secrets.Find(r.Tx, id)
 	if err != nil {

@@ -160,7 +160,8 @@ func (c *call) load(parameter, text string) (id string, err error) {
 	return id, err
 }
 
-// require requires an action on the topic. With asOwner, the caller's own policies can allow it in any account.
+// require requires permission for an action on the topic. With asOwner, the caller's own policies can allow it in any
+// account.
 func (c *call) require(action string, given tags.Conditions, asOwner bool) error {
 	t := opt.Value(c.t)
 	need, err := t.Policy.Permission("sns:"+action, c.topics.ARN(c.ref), t.Tags, given)
@@ -176,7 +177,7 @@ func (c *call) require(action string, given tags.Conditions, asOwner bool) error
 	return err
 }
 
-// find requires the request's action on the topic with an ARN, which must exist.
+// find requires permission for the request's action on the topic with the given ARN, which must exist.
 func (c *call) find(parameter, text string, given tags.Conditions) (*call, error) {
 	_, err := c.load(parameter, text)
 	if err == nil {

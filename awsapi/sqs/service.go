@@ -128,7 +128,7 @@ type call struct {
 var sharedActions = []string{"SendMessage", "ReceiveMessage", "DeleteMessage", "ChangeMessageVisibility",
 	"GetQueueAttributes", "GetQueueUrl", "ListDeadLetterSourceQueues", "PurgeQueue"}
 
-// find requires the request's action, and further ones, on a queue.
+// find requires permission for the request's action and any extra actions on a queue.
 func (s *service) find(
 	ctx context.Context, r *awsjson.Request, ref queue.Ref, given tags.Conditions, further ...string,
 ) (c call, err error) {

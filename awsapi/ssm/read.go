@@ -115,7 +115,8 @@ func (s *service) getParameterHistory(
 	return out, err
 }
 
-// findPath requires the action on the path alone. As in AWS, that gives access to all parameters below the path.
+// findPath requires permission for the action on the path alone. As in AWS, that gives access to all parameters below
+// the path.
 func (s *service) findPath(
 	_ context.Context, r *awsjson.Request, in *model.GetParametersByPathRequest,
 ) (*awsjson.Request, error) {

@@ -64,7 +64,7 @@ type call struct {
 	parameter             *parameter.Parameter // nil if it does not exist
 }
 
-// find requires the request's action on the parameter that a name or an ARN refers to.
+// find requires permission for the request's action on the parameter that a name or an ARN refers to.
 func (s *service) find(r *awsjson.Request, given string, keys tags.Conditions) (c call, err error) {
 	c = call{Request: r, given: given}
 	c.name, c.selector = s.parameters.Split(r.Who.AccountID, given)

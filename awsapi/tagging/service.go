@@ -28,7 +28,7 @@ const invalidParameter errs.Reason = "InvalidParameterException"
 func open(env awsapi.Environment) (awshttp.Service, error) {
 	s := &service{env}
 	s.Tagged = slices.SortedStableFunc(slices.Values(env.Tagged), func(a, b table.Tagged) int {
-		return strings.Compare(a.Service+":", b.Service+":") // as their ARNs
+		return strings.Compare(a.Service+":", b.Service+":") // same order as their ARNs
 	})
 	return awsjson.New(env.Config, awsjson.API{
 		Model: model.Service(), PolicyName: "tag", Invalid: string(invalidParameter),

@@ -43,7 +43,7 @@ func (s *service) untagResources(
 func (s *service) changeAll(
 	ctx context.Context, r *awsjson.Request, list []string, change awshttp.TagChange,
 ) (map[string]model.FailureInfo, error) {
-	if len(change.Add)+len(change.Remove) == 0 { // to EC2, no keys would mean all
+	if len(change.Add)+len(change.Remove) == 0 { // EC2 would treat an empty key list as all keys
 		return nil, invalid("The request must have at least one tag.")
 	}
 	resources, err := s.parse(r.Who.AccountID, list)

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// balancerResource completes a type of ELBv2, whose calls are named after noun. It also serves the property that has
-// the noun's attributes.
+// balancerResource fills in an ELBv2 resource type, whose calls are named after noun. It also handles the property that
+// has the noun's attributes.
 func balancerResource(noun string, r resource) *resource {
 	r.service = "elbv2"
 	if r.find == "" {

@@ -151,7 +151,7 @@ func restorePublicAccessBlock(j *job) {
 	j.with(saved, "PutPublicAccessBlock Bucket={id} Body."+publicAccessBlock+"={item}")
 }
 
-// tagBucket falls back on the older action, as AWS does.
+// tagBucket sets a bucket's tags. It falls back to the older action, as AWS does.
 func tagBucket(j *job) {
 	if j.try("AccessDenied", func() {
 		j.do("UntagResource Bucket={id} Query.tagKeys={item.Key} removed=Tags key=Key",

@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack"
 )
 
-// memoStable is the checkpoint of the state that the resource had in the stack's stable version. It is for what the
-// template does not determine, such as a generated password.
+// memoStable is the checkpoint of the state that the resource had in the stack's stable version. It covers values that
+// the template does not determine, such as a generated password.
 const memoStable = "stable"
 
 // checkpoint saves words that describe the actual state for a rollback, and waits until they are committed. Each key of

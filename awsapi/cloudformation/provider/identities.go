@@ -17,7 +17,7 @@ func naming(noun string, lines ...string) (out calls) {
 	return out
 }
 
-// identity completes the type of a role, a user or a group.
+// identity fills in the resource type of a role, a user or a group.
 func identity(noun string, r resource) *resource {
 	r.service, r.name, r.id, r.length = "iam", noun+"Name", "{"+noun+"Name}", 64
 	r.create, r.read = naming(noun, "Create% *"), naming(noun, "Get% %Name={id} > %")

@@ -74,7 +74,8 @@ func instanceResource() *resource {
 	})
 }
 
-// interfacesDiffer allows for the default of DeleteOnTermination, which is true only for a new network interface.
+// interfacesDiffer compares two interface declarations. It applies the default of DeleteOnTermination, which is true
+// only for a new network interface.
 func interfacesDiffer(before, after object) bool {
 	interfaces := func(p object) object {
 		byIndex := object{}
@@ -148,7 +149,7 @@ func viewInstance(_ *job, i *ec2.Instance) object {
 	}
 }
 
-// observeInstance spells the instance profile and the security groups as the template does.
+// observeInstance formats the instance profile and the security groups as the template does.
 func observeInstance(j *job, d object) {
 	i, p := current[ec2.Instance](j), stored[instanceProperties](j, j.given)
 	j.detail(d, "IamInstanceProfile", func() any {

@@ -34,7 +34,7 @@ import (
 	ec2 "github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// model converts the values of templates to the requests of a service.
+// model converts the template values to the requests of a service.
 type model struct {
 	route       string // for Router.Invoke
 	requests    map[string]any

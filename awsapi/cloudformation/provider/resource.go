@@ -67,12 +67,12 @@ type resource struct {
 
 	// Hooks for logic that declared calls cannot express. Each function may be nil.
 	derive   func(*job, object) // changes a copy of the properties to the form that the calls need; makes no call
-	prepare  func(*job)         // before the id is chosen
-	updating func(*job)         // before an update that is not a rollback
-	created  func(*job)         // after create, with its result
-	apply    func(*job)         // after update
+	prepare  func(*job)         // runs before the id is chosen
+	updating func(*job)         // runs before an update that is not a rollback
+	created  func(*job)         // runs after create, with its result
+	apply    func(*job)         // runs after update
 	settle   func(*job)         // waits until the resource works
-	deleting func(*job)         // before remove
+	deleting func(*job)         // runs before remove
 	describe func(*job) any     // replaces the first call in read
 	observe  func(*job, object) // completes the description for drift
 	adjust   func(*stack.Type)
@@ -206,7 +206,7 @@ func tagCalls(tag, untag, subject string) calls {
 	}
 }
 
-// ec2Resource completes a type of EC2 that has tags. The calls that it lacks are named after noun.
+// ec2Resource fills in a taggable EC2 resource type. Calls that it does not declare are named after noun.
 func ec2Resource(noun, tagged string, r resource) *resource {
 	usual := func(given calls, line string) calls {
 		if given != nil {

@@ -112,7 +112,7 @@ func byPeer(rules []rule) (split []rule) {
 	for _, r := range rules {
 		peers := []rule{{ipv4: r.ipv4}, {ipv6: r.ipv6}, {prefixList: r.prefixList}, {group: r.group}}
 		peers = slices.DeleteFunc(peers, func(peer rule) bool { return peer == rule{} })
-		if len(peers) == 0 { // for EC2 to judge
+		if len(peers) == 0 { // let EC2 validate it
 			split = append(split, r)
 		}
 		for _, peer := range peers {
@@ -291,7 +291,8 @@ func revokeDefaultRule(j *job, p *ruleProperties) {
 	}
 }
 
-// restoreDefaultRule acts only in the rollback of the creation that has removed the default rule.
+// restoreDefaultRule restores the default rule, but only when rolling back the creation that has removed the default
+// rule.
 func restoreDefaultRule(j *job, group string) {
 	if j.Memo[memoFormer] != "" && j.undoing() {
 		j.try("Duplicate", func() { outbound.authorize(j, group, defaultRules()[0]) })

@@ -211,7 +211,7 @@ func destination(route object) any {
 		route["DestinationPrefixListId"]))
 }
 
-// findBlock relies on a VPC having at most one IPv6 block.
+// findBlock looks up a VPC's IPv6 block. It relies on a VPC having at most one IPv6 block.
 func findBlock(j *job) any {
 	vpc := j.do("DescribeVpcs VpcIds={VpcId} if={VpcId} > Vpcs")
 	if block := j.given["CidrBlock"]; block != nil {

@@ -62,7 +62,7 @@ func (c *Call) FindNamed() (named Named, missing error) {
 	return named, missing
 }
 
-// RequireOn requires the call's action on each of some resources, or on "*" if there are none.
+// RequireOn requires permission for the call's action on each of the given resources, or on "*" if there are none.
 func (c *Call) RequireOn(named Named, keys Keys) {
 	if len(named) == 0 {
 		c.Require(iam.Request{Context: keys})

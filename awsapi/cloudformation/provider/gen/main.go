@@ -25,7 +25,7 @@ type node struct {
 	OneOf, AnyOf  []*node
 }
 
-// UnmarshalJSON allows for the schemas true and false.
+// UnmarshalJSON tolerates the schemas true and false.
 func (n *node) UnmarshalJSON(data []byte) error {
 	type plain node
 	if data[0] != '{' {
