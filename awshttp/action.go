@@ -64,7 +64,7 @@ func (n *Needs) RequireOr(q iam.Request, denied func(cause error) error) {
 	n.required = append(n.required, need{q, denied})
 }
 
-// RequireNothing indicates that no policy decides the call.
+// RequireNothing signals that no policy decides the call.
 func (n *Needs) RequireNothing() { n.none = true }
 
 var errNothingRequired = errors.New("awshttp: the action has required no permission")

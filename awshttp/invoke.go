@@ -113,7 +113,7 @@ type TagChange struct {
 	Remove   []string
 }
 
-// Tagging says by which actions a service changes the tags of its resources.
+// Tagging specifies by which actions a service changes the tags of its resources.
 type Tagging struct {
 	Service string // in the ARNs of the resources
 	// Action returns the arguments of Invoke for a change, or "" if the service has no such type of resource.

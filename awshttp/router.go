@@ -116,7 +116,7 @@ func (r *Router) WhenCaughtUp(next fiber.Handler) fiber.Handler {
 	}
 }
 
-// caughtUp waits for the changes of other nodes. If they cannot be had, caughtUp writes the error of s, or of S3 if s
+// caughtUp waits for the changes of other nodes. If they cannot be had, caughtUp writes the error from s, or of S3 if s
 // is nil, and returns false.
 func (r *Router) caughtUp(fctx *fasthttp.RequestCtx, s Service) bool {
 	if r.catchUp(context.Background()) == nil {

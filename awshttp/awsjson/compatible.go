@@ -44,7 +44,7 @@ const (
 
 func (s *Server) cborPath() string { return "/service/" + s.api.Target + "/operation/" }
 
-// protocolOf prefers the parts of a request that every signature covers.
+// protocolOf detects a request's protocol. It prefers the parts of a request that every signature covers.
 func (s *Server) protocolOf(fctx *fasthttp.RequestCtx) protocol {
 	switch {
 	case s.api.Namespace != "":

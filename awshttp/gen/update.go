@@ -160,12 +160,12 @@ func download(service string) (*apiModel, error) {
 	return m, nil
 }
 
-// filterItem matches the names of filters in the documentation of a request. They are the items of a list, which can
+// filterItem matches the filter names in the documentation of a request. They are the items of a list, which can
 // contain lists of their values.
 var filterItem = regexp.MustCompile(`<ul>|</ul>|<li>\s*<p>\s*<code>([^<]+)</code>`)
 
-// readFilters reads the names of filters from the documentation, because the model has them nowhere else. "tag" stands
-// for tag:KEY.
+// readFilters reads the filter names from the documentation, because the model has them nowhere else. "tag" stands for
+// tag:KEY.
 func (m *apiModel) readFilters() {
 	for _, op := range m.Operations {
 		for _, mem := range m.Shapes[op.Input.Shape].Members {

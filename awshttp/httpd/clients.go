@@ -61,7 +61,7 @@ func (c *Clients) client(a netip.Addr) netip.Addr {
 		return netip.Addr{}
 	}
 	if a.Is6() {
-		p, _ := a.Prefix(64) // an IPv6 address has more than 64 bits, so there is not an error
+		p, _ := a.Prefix(64) // an IPv6 address has more than 64 bits, so there is no error
 		a = p.Addr()
 	}
 	return a

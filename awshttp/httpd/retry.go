@@ -15,8 +15,8 @@ func AskToWait(d time.Duration, set func(name, value string)) {
 	set("x-amz-retry-after", strconv.FormatInt(d.Milliseconds(), 10))
 }
 
-// adviseRetry completes the 503 of any front end. A second is enough, because a request has waited for a leader or for
-// a concurrency slot before it gets that status.
+// adviseRetry adds a retry delay to the 503 of any front end. A second is enough, because a request has waited for a
+// leader or for a concurrency slot before it gets that status.
 func adviseRetry(ctx *fasthttp.RequestCtx) {
 	if ctx.Response.StatusCode() == fasthttp.StatusServiceUnavailable {
 		AskToWait(time.Second, ctx.Response.Header.Set)

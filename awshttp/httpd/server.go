@@ -135,7 +135,7 @@ func (s *Server) serve(ln net.Listener, tc *tls.Config) error {
 }
 
 // Shutdown stops accepting connections and waits for running requests. If ctx is done first, it closes their
-// connections and returns the error of ctx.
+// connections and returns the error from ctx.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	s.mu.closing = true

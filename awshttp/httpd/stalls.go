@@ -77,7 +77,7 @@ func (c *Clients) Stalls() Stalls {
 	return found
 }
 
-// NoteProgress indicates that a request with many items has finished an item. Any goroutine of the handler may call it.
+// NoteProgress signals that a request with many items has finished an item. Any goroutine of the handler may call it.
 func NoteProgress(ctx *fasthttp.RequestCtx) {
 	if c := connOf(ctx); c != nil {
 		c.busy.startIf(c.busy.stop())

@@ -11,7 +11,7 @@
 //   - Authorization and the action cannot interpret a request differently. Only a [Decoder] can read the parameters of
 //     a [Form]. Code that needs them by name, as authorization and the audit log do, gets the decoder's [Input].
 //
-// The package is independent of actions. All errors are of type *queryerr.Error.
+// The package does not depend on actions. All errors are of type *queryerr.Error.
 package query
 
 import (
@@ -36,7 +36,7 @@ const (
 const (
 	MaxText = 8 << 10  // characters of a string
 	MaxBlob = 64 << 10 // characters of base64, and of the strings that hold user data or a document
-	MaxList = 1000     // members
+	MaxList = 1000     // items per list
 )
 
 // Dialect is a variant of the protocol.

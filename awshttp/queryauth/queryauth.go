@@ -63,7 +63,7 @@ const (
 	Data                     // no parameters; AWS's clients do not sign such a body, but a header with its checksum
 )
 
-// Caller is who has signed a request.
+// Caller identifies the signer of a request.
 type Caller struct {
 	iam.Principal
 	Scheme    string // how the request was signed; also set with an error

@@ -98,7 +98,7 @@ func (c *Call) Begin(g *Gate, account string, kind Kind) bool {
 	return false
 }
 
-// begin passes the limits sequentially. If a limit refuses the call, begin returns the counter of that limit.
+// begin checks each limit in order. If a limit refuses the call, begin returns the counter of that limit.
 func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 	a, counts := c.account, &c.gate.Counts
 	acquire := func(s *semaphore, held *bool, timeout time.Duration) bool {
@@ -210,7 +210,7 @@ func (c *Call) Reserve(size int, encoded bool) bool {
 	return true
 }
 
-// Complete indicates that a response of size bytes is complete and only has to be sent, which needs no slot.
+// Complete signals that a response of size bytes is complete and only has to be sent, which needs no slot.
 func (c *Call) Complete(size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

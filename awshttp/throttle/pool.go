@@ -51,7 +51,7 @@ func (s *Pool[User]) Move(from, to User, n int64) bool {
 	return true
 }
 
-// add counts n units to a user, unless the user would then hold more than is left. Every user may hold one unit.
+// add charges n units to a user, unless the user would then hold more than is left. Every user may hold one unit.
 func (s *Pool[User]) add(u User, n, left int64) bool {
 	var unlimited User
 	if u == unlimited {
