@@ -83,7 +83,8 @@ func startProcessGoroutines() {
 	signal.Stop(signals)
 }
 
-// tempDir prefers a RAM disk: no test here can cut the power, so waiting for fsync would check nothing.
+// tempDir returns a temporary directory. It prefers a RAM disk: no test here can cut the power, so waiting for fsync
+// would check nothing.
 func tempDir(t *testing.T) string {
 	const ramDisk, needed = "/dev/shm", 4 << 30
 	var fs syscall.Statfs_t

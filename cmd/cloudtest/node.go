@@ -105,7 +105,7 @@ func (n *Node) config() (config.Config, error) {
 	return cfg, err
 }
 
-// clocks gives a node an uptime in virtual time. The real uptime would look like a jump of the clock.
+// clocks gives a node an uptime in virtual time. The real uptime would look like a clock jump.
 type clocks struct {
 	bootID          string
 	booted, started time.Time

@@ -91,7 +91,7 @@ func (c *Client) AccountInventory(ctx context.Context, id string) (has Inventory
 	return has, c.call(ctx, http.MethodGet, "accounts/"+url.PathEscape(id)+"/inventory", nil, &has)
 }
 
-// DeleteAccount begins the deletion of a closed account. The server completes it in the background. sharedKeyDays is
+// DeleteAccount starts the deletion of a closed account. The server completes it in the background. sharedKeyDays is
 // the waiting period for KMS keys that other accounts may use; with 0, an account that has such keys is not deleted.
 func (c *Client) DeleteAccount(ctx context.Context, id string, sharedKeyDays int) error {
 	path := "accounts/" + url.PathEscape(id) + "?sharedKeyDays=" + strconv.Itoa(sharedKeyDays)

@@ -71,7 +71,7 @@ func (h *handler) serveSigned(
 	}
 	status := statusOf(err)
 	if status >= http.StatusInternalServerError && rt.Reach != Operator {
-		return nil, c, err // its causes are not for tenants
+		return nil, c, err // tenants must not see the underlying causes
 	}
 	return nil, c, awsjson.Exception(status, codeOf(status), message(err), err)
 }

@@ -121,7 +121,7 @@ func message(err error) string {
 	return withCauses(err)
 }
 
-// withCauses includes the causes of an error, which only the operator may see.
+// withCauses formats an error with its causes, which only the operator may see.
 func withCauses(err error) string {
 	var e *errs.E
 	switch {

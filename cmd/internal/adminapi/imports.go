@@ -142,7 +142,7 @@ func (h *handler) listImported(r *http.Request) (any, error) {
 }
 
 // ImportVersions calls object.ImportService.Import for each version. bodies has the bodies of the versions that are
-// put, sequentially. After an error, any of the versions may have been written.
+// put, one after the other. After an error, any of the versions may have been written.
 func (c *Client) ImportVersions(
 	ctx context.Context, bucket string, versions []*object.ImportInput, bodies io.Reader,
 ) (results []ImportResult, err error) {

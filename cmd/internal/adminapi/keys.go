@@ -25,7 +25,7 @@ type KeyChange struct {
 	Key       string `json:"key"` // id, ARN or alias
 }
 
-// Key is a key of KMS, without its material.
+// Key is a KMS key, without its material.
 type Key struct {
 	ID          string    `json:"id"`
 	ARN         string    `json:"arn,omitempty"`

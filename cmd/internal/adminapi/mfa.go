@@ -13,7 +13,7 @@ type MFAUser struct {
 	AccountID string `json:"account,omitempty"`
 }
 
-// MFAReset says whose MFA devices were deleted.
+// MFAReset specifies whose MFA devices were deleted.
 type MFAReset struct {
 	ARN     string   `json:"arn"`
 	Deleted []string `json:"deleted"` // serial numbers

@@ -28,7 +28,7 @@ func (h *handler) findMissing(ctx context.Context, counts map[string]int64) (lis
 	probe := func(ctx context.Context, ref blobref.Ref) error {
 		r, err := h.Devices.Manager.Pool().Open(ctx, ref)
 		if err == nil {
-			_ = r.Close() // only read
+			_ = r.Close() // read-only, so the error does not matter
 		}
 		return err
 	}

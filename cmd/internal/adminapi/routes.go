@@ -20,7 +20,7 @@ type Reach string
 const (
 	AnyAccount Reach = "any account" // the route is about the caller's own account
 	Operator   Reach = "operator"    // principals of the account of the server's root
-	SocketOnly Reach = "socket"      // nobody
+	SocketOnly Reach = "socket"      // not reachable through the endpoint
 )
 
 // Route is an action of the admin API.

@@ -23,7 +23,7 @@ type TaskState struct {
 	Result   *TaskResult `json:"result,omitempty"`
 	Error    string      `json:"error,omitempty"`
 
-	runs int // at the moment
+	runs int // runs in progress
 }
 
 // Tasks keeps the states of the tasks, and owns the runs that no request waits for.

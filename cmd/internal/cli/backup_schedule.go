@@ -15,7 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/backup"
 )
 
-// place describes a location for the server, which has neither the directory nor the variables of this command.
+// place resolves a backup destination for the server, which does not share this command's working directory or
+// environment.
 func (p *program) place(location string, f *placeFlags) (place backups.Place, err error) {
 	if place.Passphrase, err = p.readPassphrase(f); err != nil {
 		return place, err

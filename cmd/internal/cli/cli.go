@@ -40,7 +40,7 @@ const (
 	ExitFailure = 1 // the operation failed
 	ExitUsage   = 2 // the command line or the configuration is invalid
 	ExitInUse   = 3 // another process uses the data directory
-	ExitSchema  = 4 // the data directory is from a newer version, or is no data directory
+	ExitSchema  = 4 // the data directory is from a newer version, or is not a data directory
 	ExitForced  = 5 // a second signal ended the shutdown early
 	ExitSkipped = 6 // a migration has reached its end, but something could not be migrated
 )

@@ -123,7 +123,7 @@ func checkPorts(ctx context.Context, dir string, cfg config.Config) (all []findi
 		listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 		switch {
 		case err == nil:
-			defer listener.Close() // not at once, so that two settings with the same port are found
+			defer listener.Close() // keep it open, to detect two settings with the same port
 			all = append(all, finding{"ports", passed, address + " is free", ""})
 		case errors.Is(err, syscall.EADDRINUSE):
 			all = append(all, finding{"ports", problem, address + " is in use",
@@ -194,7 +194,7 @@ func checkDisk(dir string) finding {
 	return judgeDisk(dir, space, uint32(system.Type))
 }
 
-// judgeDisk judges a file system by its free space and its type.
+// judgeDisk rates a file system by its free space and its type.
 func judgeDisk(dir string, space diskspace.Space, kind uint32) finding {
 	free := fmt.Sprintf("%s has %s free", dir, bytesText(space.Free))
 	const freeSpace, localDisk = "Free some space, or add a disk.", "Name a directory on a local disk by --data."

@@ -25,7 +25,7 @@ func checkFirewalls(ctx context.Context, dir string, cfg config.Config) []findin
 		return []finding{{"firewall", unchecked, "no probe can be sent: " + err.Error(),
 			"Try from an instance whether it reaches another machine."}}
 	}
-	active, _ := hostfw.Active(ctx) // only for the wording
+	active, _ := hostfw.Active(ctx) // only affects the message
 	all := []finding{judgeForwarding(cfg, serverRuns(ctx, dir), active, blocked)}
 	for _, p := range active {
 		command := "ufw allow %d:%d/udp"
@@ -42,7 +42,7 @@ func checkFirewalls(ctx context.Context, dir string, cfg config.Config) []findin
 	return all
 }
 
-// judgeForwarding judges the result of a probe.
+// judgeForwarding evaluates the result of a probe.
 func judgeForwarding(cfg config.Config, serving bool, active []hostfw.Program, blocked []link.Way) finding {
 	mode := hostfw.Mode(cfg.HostFirewall)
 	if len(blocked) == 0 {

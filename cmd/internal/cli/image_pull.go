@@ -76,8 +76,8 @@ func (p *program) listReleases() error {
 	return w.Flush()
 }
 
-// pull passes the download on to the server as it comes. A download that fails, also by its checksum, breaks off the
-// request before its end, and the server then keeps nothing.
+// pull streams the download to the server. A download that fails, including on a checksum mismatch, aborts the request,
+// and the server then keeps nothing.
 func (p *program) pull(
 	ctx context.Context, cl *adminapi.Client, r *distribution.Release, from distribution.Source,
 ) error {

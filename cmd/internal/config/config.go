@@ -451,7 +451,7 @@ func (c *Config) validateInstances() error {
 		c.InstanceTypes = abs
 	}
 	switch {
-	case !(c.VCPUOvercommit >= 1 && c.VCPUOvercommit <= 1000): // also NaN
+	case !(c.VCPUOvercommit >= 1 && c.VCPUOvercommit <= 1000): // this form also rejects NaN
 		return fmt.Errorf("vcpu-overcommit: %v is outside 1 to 1000", c.VCPUOvercommit)
 	case c.RelayAbove < 0:
 		return fmt.Errorf("relay-above: %d is negative; 0 turns relays off", c.RelayAbove)

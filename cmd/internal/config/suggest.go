@@ -28,8 +28,8 @@ func Suggest(name string, known []string) string {
 	return ""
 }
 
-// checkEnv returns an error for a variable whose name belongs to a setting with a typing error. It accepts other
-// unknown names: Kubernetes, for example, sets AUREOLE_PORT for a service that is called aureole.
+// checkEnv returns an error for a variable whose name matches a setting with a typing error. It accepts other unknown
+// names: Kubernetes, for example, sets AUREOLE_PORT for a service that is called aureole.
 func checkEnv(environ []string) error {
 	const short = 5 // below this length, two edits make another word
 	known := []string{"config"}

@@ -163,7 +163,7 @@ func parseLinks(page string) map[string]string {
 	return files
 }
 
-// CompareVersions compares the numbers in two versions sequentially, so that 9.10 is after 9.9.
+// CompareVersions compares the numbers in two versions one after the other, so that 9.10 is after 9.9.
 func CompareVersions(a, b string) int {
 	numbers := func(s string) []string {
 		return strings.FieldsFunc(s, func(r rune) bool { return r < '0' || r > '9' })

@@ -16,7 +16,7 @@ import (
 type Release struct {
 	Name  string // such as debian-12
 	Title string
-	User  string // who logs in
+	User  string // the default login user
 	Base  string // the URL that a mirror replaces
 
 	// How the image is registered, as on AWS.

@@ -14,7 +14,7 @@ type Disks struct {
 	Devices int64 `json:"devices"`
 	Used    int64 `json:"usedBytes"`
 	Free    int64 `json:"freeBytes"` // includes space that deleted objects still occupy
-	Left    int64 `json:"leftBytes"` // until the first device is full
+	Left    int64 `json:"leftBytes"` // bytes left until the first device is full
 }
 
 // DisksOf returns the current space of a pool.

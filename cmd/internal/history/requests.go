@@ -22,7 +22,7 @@ func (r *Requests) Observe(e *awshttp.Event) {
 		r.s3.add(e.Duration)
 	case e.Service == "admin": // watching must not change the charts
 		return
-	case e.Operation != "sqs:ReceiveMessage": // which waits on purpose
+	case e.Operation != "sqs:ReceiveMessage": // long polls are slow by design
 		r.api.add(e.Duration)
 	}
 	r.all.Add(1)

@@ -89,7 +89,7 @@ func (c *bucketCopy) copyVersions(parent context.Context) error {
 	return nil
 }
 
-// memory estimates the bytes that a key takes, up to maxWaiting.
+// memory estimates the memory that a key uses, up to maxWaiting.
 func (k Key) memory() int64 {
 	n := len(k.Name)
 	for _, v := range k.Versions {

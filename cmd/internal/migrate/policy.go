@@ -58,7 +58,7 @@ func confinePolicy(run *Run, name, account string, document []byte) (_ []byte, p
 	if len(kept) == 0 {
 		return nil, false, nil
 	} else if len(kept) < len(all) {
-		members["Statement"], _ = json.Marshal(kept) // they were decoded from JSON
+		members["Statement"], _ = json.Marshal(kept) // cannot fail: they were decoded from JSON
 		document, err = json.Marshal(members)
 	}
 	return document, confined.Public(), err

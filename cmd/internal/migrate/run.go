@@ -34,7 +34,7 @@ const (
 // Options describe a run.
 type Options struct {
 	Kind   string // s3, minio, swift or ec2
-	Source string // for people; without secrets
+	Source string // human-readable, without secrets
 	// Identity is equal in all runs with one source; "" is Source.
 	Identity string
 	Account  string // account of the target
@@ -62,7 +62,7 @@ type sample struct {
 	items, bytes int64
 }
 
-// NewRun begins a run. The caller must call End.
+// NewRun starts a run. The caller must call End.
 func NewRun(o Options) *Run {
 	// A source may choose its Identity, and must not pass for a source of another kind or account.
 	source := xxhash.Sum64String(o.Kind + " " + o.Account + " " + cmp.Or(o.Identity, o.Source))
@@ -110,7 +110,7 @@ func (r *Run) Work(name string, n int64) { r.update(func(p *migration.Report) { 
 // Skip reports a resource that could not be migrated. kind is a singular noun, such as "image".
 func (r *Run) Skip(kind, name, reason string) { r.add(true, kind, name, reason) }
 
-// Note reports a thing that came along with a difference.
+// Note reports an item that was migrated with a difference.
 func (r *Run) Note(kind, name, reason string) { r.add(false, kind, name, reason) }
 
 func (r *Run) add(skipped bool, kind, name, reason string) {

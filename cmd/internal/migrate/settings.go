@@ -13,10 +13,11 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/s3client"
 )
 
-// earlySettings decide how versions are stored.
+// earlySettings are applied before the objects, because they determine how versions are stored.
 func earlySettings() []string { return []string{"versioning", "object-lock", "encryption"} }
 
-// lateSettings follow the versions: lifecycle rules must not see half of a key, nor the public half of a bucket.
+// lateSettings are applied after the objects: lifecycle rules must not act on a partly migrated key, and a partly
+// migrated bucket must not become public.
 func lateSettings() []string {
 	return []string{"ownershipControls", accessBlock, "cors", "tagging", "website", "lifecycle", "policy"}
 }

@@ -18,7 +18,7 @@ import (
 type Source interface {
 	// Buckets returns all buckets. An error ends the migration.
 	Buckets(ctx context.Context) ([]Bucket, error)
-	// Settings returns the settings of a bucket, and gives run the findings about the bucket. An error skips the
+	// Settings returns the settings of a bucket, and reports to run any findings about the bucket. An error skips the
 	// bucket. The copy of one bucket ends before Settings is called for the next.
 	Settings(ctx context.Context, run *Run, b Bucket) (Settings, error)
 	// List calls emit once for each key, in any order, and returns the first error of emit. emit is safe for concurrent
@@ -41,7 +41,7 @@ type Prober interface {
 
 // IdentitySource is a Source with users.
 type IdentitySource interface {
-	// Identities returns the identities, and gives run the findings about them.
+	// Identities returns the identities, and reports to run any findings about them.
 	Identities(ctx context.Context, run *Run) (*Identities, error)
 }
 
@@ -81,7 +81,7 @@ type Version struct {
 	ID       string // "" or "null" for the null version; any other needs the setting versioning
 	Modified time.Time
 	Marker   bool
-	Size     int64 // for the progress; Object.Size counts
+	Size     int64 // only for progress reporting; Object.Size is authoritative
 	// Open reads the version, with Object.Body only if body is true. Open may be called several times, even after List
 	// has returned, but never for a delete marker.
 	Open func(ctx context.Context, body bool) (*Object, error)

@@ -141,7 +141,7 @@ func (d *Denials) find(q denialQuery) []byte {
 	return found.whole
 }
 
-// DenialNodes reaches the denials of the other nodes of a cluster.
+// DenialNodes gives access to the denials of the other nodes of a cluster.
 type DenialNodes interface {
 	ServeDenials(serve func(ctx context.Context, request []byte) ([]byte, error))
 	AskDenials(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)

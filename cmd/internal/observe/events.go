@@ -25,7 +25,7 @@ func LogEvents(ctx context.Context, store kv.Store, rows *records.Store, log *sl
 type events struct {
 	rows   *records.Store
 	log    *slog.Logger
-	since  int64             // changes before this time are no news
+	since  int64             // changes before this time are not logged
 	states map[string]string // keyed by row: the last states of at most maxRemembered snapshots
 	forgot bool              // states lacks some snapshots
 

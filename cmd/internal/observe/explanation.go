@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// explanation explains why a request was denied. docs/reference/admin-api.md describes its members.
+// explanation explains why a request was denied. docs/reference/admin-api.md describes its fields.
 type explanation struct {
 	RequestID  string      `json:"requestId"`
 	Time       time.Time   `json:"time"`

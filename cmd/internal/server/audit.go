@@ -32,8 +32,8 @@ func (s *Server) openAudit(ctx context.Context) (err error) {
 	return s.monitor.registry.Register(observe.Audit(s.monitor.audit))
 }
 
-// saveAudit has a node hand over its audit before it is removed. For a lost node it records instead from when on calls
-// may be missing.
+// saveAudit transfers a node's audit log before it is removed. For a lost node it records instead the time from which
+// calls may be missing.
 func (s *Server) saveAudit(ctx context.Context, node string, lost bool) error {
 	if !lost {
 		return s.monitor.audit.HandOver(ctx, node)

@@ -21,7 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// openQuotas opens the quotas of accounts.
+// openQuotas opens the account quotas.
 func (s *Server) openQuotas(ctx context.Context) (err error) {
 	c := quota.Config{Store: s.store, Replica: s.replica(), Logger: s.log.With("part", "quota")}
 	if c.Defaults, err = s.cfg.QuotaDefaults(); err != nil {

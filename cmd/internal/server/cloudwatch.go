@@ -44,8 +44,8 @@ func (s *Server) openRecorder() {
 	})
 }
 
-// openAlarms also starts the recorder, which must stop before the services that its collectors read. It needs
-// EC2's authorizer.
+// openAlarms opens the alarm service and starts the recorder, which must stop before the services that its collectors
+// read. It needs EC2's authorizer.
 func (s *Server) openAlarms() {
 	if !s.node.ComputeOnly() {
 		s.cloudWatch.recorder.Collect((&survey.Survey{

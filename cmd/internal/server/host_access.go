@@ -39,7 +39,7 @@ func (s *Server) hostServes(ctx context.Context, host, account string) (bool, er
 	return s.host.guard.Load().Serves(ctx, host, account)
 }
 
-// serveHosts begins to serve the calls of compute-only nodes.
+// serveHosts starts to serve the calls of compute-only nodes.
 func (s *Server) serveHosts(ctx context.Context) error {
 	if s.node.ComputeOnly() {
 		return nil
@@ -70,7 +70,8 @@ func (s *Server) serveHosts(ctx context.Context) error {
 	})
 }
 
-// issueCertificate certifies only names that lead to the calling host, or to the host of the client itself.
+// issueCertificate issues a certificate, but only for names that lead to the calling host, or to the host of the client
+// itself.
 func (s *Server) issueCertificate(from netip.Addr, r *cluster.CertificateRequest) (c cluster.Certificate, err error) {
 	allowed := []string{"localhost", "*.localhost", netfw.EndpointAddr().String(), "*" + network.EndpointDomain}
 	if name := s.cfg.GuestEndpoint; name != "on" && name != "off" {

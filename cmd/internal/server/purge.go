@@ -33,7 +33,7 @@ func (f Footprint) Purge(ctx context.Context) error {
 	if err = errors.Join(err, driver.Close()); err != nil {
 		return fmt.Errorf("removing the guests: %w", err)
 	}
-	for _, name := range names { // libvirt keeps these files for ever, and has no call that removes them
+	for _, name := range names { // libvirt keeps these files forever, and has no call that removes them
 		_ = os.Remove(filepath.Join("/var/log/libvirt/qemu", name+".log"))
 	}
 	groups, _ := cgroup.Open(f.Owner) // nil if the host can have none

@@ -39,7 +39,7 @@ func (s *Server) openRegions(ctx context.Context) (err error) {
 	return nil
 }
 
-// serveRegions begins the work for the paired region. All services must have set their handlers.
+// serveRegions starts the work for the paired region. All services must have set their handlers.
 func (s *Server) serveRegions(context.Context) error {
 	if s.identity.pair != nil {
 		s.background("shared accounts", func(ctx context.Context) {

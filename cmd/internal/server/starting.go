@@ -79,7 +79,7 @@ func (l borrowedListener) Close() error { return l.SetDeadline(time.Now()) }
 // respondStarting uses S3's format for all services: their clients retry because of the status.
 func respondStarting(w http.ResponseWriter, r *http.Request) {
 	if r.RequestURI == awshttp.MinIOLivenessPath && r.Header.Get("Authorization") == "" {
-		return // with 200, or the node would be restarted while it waits
+		return // respond with 200; otherwise the node would be restarted while it waits
 	}
 	contentType, body := "text/plain", "not ready\n"
 	if r.RequestURI != awshttp.ReadinessPath {

@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/usage/price"
 )
 
-// openMeters comes before all services, so that none of their commits is missing from the journal.
+// openMeters starts usage metering. It must run before any service opens, so that none of their commits is missing from
+// the journal.
 func (s *Server) openMeters(context.Context) error {
 	s.accounts.ledger = &ledger.Ledger{
 		Store: s.index, Meters: s.declared.Meters, Logger: s.log.With("part", "usage"),

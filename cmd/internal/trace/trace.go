@@ -29,7 +29,7 @@ const (
 	idleTimeout = 10 * time.Second // after the last poll
 )
 
-// Nodes reaches the other nodes of a cluster.
+// Nodes gives access to the other nodes of a cluster.
 type Nodes interface {
 	Name() string
 	ServeTraces(serve func(ctx context.Context, request []byte) ([]byte, error))

@@ -7,7 +7,8 @@ import (
 
 // The functions of this file turn one resource of MinIO into the resources that match the same in the target.
 
-// objectsOf is for actions on objects. MinIO ignores a key's last slash when it compares with a literal resource.
+// objectsOf translates a resource for actions on objects. MinIO ignores a key's last slash when it compares with a
+// literal resource.
 func objectsOf(r string) list {
 	if strings.Contains(r, "/") && !strings.ContainsAny(r, "*?") && !strings.HasSuffix(r, "/") {
 		return list{r, r + "/"}
@@ -15,7 +16,8 @@ func objectsOf(r string) list {
 	return list{r}
 }
 
-// bucketsOf is for actions on buckets. MinIO matches the bucket b as "b/", so "b/*" matches it and "*b" does not.
+// bucketsOf translates a resource for actions on buckets. MinIO matches the bucket b as "b/", so "b/*" matches it and
+// "*b" does not.
 func bucketsOf(r string) (out list) {
 	stem := strings.TrimRight(r, "*")
 	if strings.HasSuffix(stem, "/") || strings.HasSuffix(stem, "?") {

@@ -105,7 +105,7 @@ func (s *statement) require(operator, key string, values ...string) {
 }
 
 // forAnonymous restricts the translated statements of a bucket to unsigned requests, as MinIO does. It also denies the
-// calls that no right on an object allows to such requests in MinIO.
+// calls that no object permission allows to such requests in MinIO.
 func forAnonymous(all []statement) []statement {
 	never := list{
 		"s3:GetObjectAcl", "s3:GetObjectVersionAcl", "s3:PutObjectAcl", "s3:PutObjectVersionAcl",

@@ -122,7 +122,8 @@ type credentials struct {
 	Groups, Expiration                          json.RawMessage
 }
 
-// serviceAccount fails if the token, which has the policy that limits the account, cannot be read.
+// serviceAccount decodes a service account. It fails if the token, which has the policy that limits the account, cannot
+// be read.
 func (c credentials) serviceAccount(accessKey string) (map[string]any, error) {
 	_, rest, _ := strings.Cut(c.SessionToken, ".")
 	payload, _, _ := strings.Cut(rest, ".")

@@ -1,4 +1,4 @@
-// Package miniodrives makes the drives of a stopped MinIO a source of a migration.
+// Package miniodrives migrates directly from the drives of a stopped MinIO server.
 //
 // The drives give the same versions, settings and identities as the running server, so either source can continue the
 // work of the other. Package xl reads the drives, and package minio translates the documents.

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	timeout     = time.Minute // without a byte from the server
+	timeout     = time.Minute // maximum time without data from the server
 	attempts    = 4
 	maxDocument = 8 << 20 // bytes of a listing, a manifest or a token's catalogue
 	maxItems    = 10_000  // per listing or a manifest

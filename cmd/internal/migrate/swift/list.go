@@ -35,7 +35,7 @@ type container struct {
 	run       *migrate.Run
 	name      string
 	versioned bool   // Swift keeps the versions itself
-	archive   string // or the container that has the older versions
+	archive   string // otherwise, the container that holds the older versions
 	documents map[string][]byte
 	publicACL string // X-Container-Read, if that has become a policy
 

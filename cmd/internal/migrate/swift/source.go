@@ -40,7 +40,7 @@ type Source struct {
 }
 
 // Open signs in at the address, with the variables of Swift's command line client. If there is only OS_AUTH_TOKEN, the
-// address belongs to the account.
+// address is that of the account.
 func Open(ctx context.Context, address string, getenv func(string) string) (*Source, error) {
 	transport := &http.Transport{
 		Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 64, IdleConnTimeout: timeout / 2,

@@ -60,7 +60,7 @@ type extent struct {
 	content        []byte // nil if the xl.meta is large
 }
 
-// memory estimates the bytes that the entry takes.
+// memory estimates the memory that the entry uses.
 func (e *entry) memory() int {
 	n := 512 + 48*len(e.parts)
 	for name, value := range e.meta {

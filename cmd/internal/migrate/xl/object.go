@@ -100,7 +100,7 @@ func (e *entry) summary() Summary {
 	return s
 }
 
-// write identifies the shards that belong together.
+// write identifies one write of a version to one erasure set. Its shards belong together.
 type write struct {
 	identity
 	set *set
@@ -182,7 +182,8 @@ func (o *Object) elect(writes map[write][]*Version) {
 		v := slices.MaxFunc(writes[write{first.identity, set}], func(a, b *Version) int { return a.votes - b.votes })
 		v.shards = first.shards
 		slices.SortStableFunc(v.shards, func(a, b shard) int { return a.index - b.index })
-		// Half of the set is needed for a delete marker too, and whatever parity a drive claims.
+		// Require at least half of the erasure set, even for a delete marker and regardless of the parity that a drive
+		// claims.
 		switch need := max(int(v.data), (len(set.ids)+1)/2); {
 		case elected[v.id], purged(v.meta):
 		case v.kind == kindLegacy:

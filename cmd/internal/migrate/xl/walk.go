@@ -54,7 +54,7 @@ func descend(from []location, name string, damaged func(string, error)) (to []lo
 }
 
 // Walk calls visit for each key of a bucket, concurrently and in no order, also for keys below other keys. Its memory
-// does not grow with the number of keys. An error of visit ends the walk. A directory that cannot be listed does not,
+// does not grow with the number of keys. An error from visit ends the walk. A directory that cannot be listed does not,
 // and Walk returns that error at the end.
 func (d *Deployment) Walk(bucket string, visit func(*Object) error) error {
 	return d.walk(d.drives, bucket, "", d.damaged, visit)
