@@ -12,9 +12,9 @@ import (
 // ErrNotInitialized means that an empty data directory may belong to a node which has lost its disk.
 var ErrNotInitialized = errors.New("the data directory is empty")
 
-// checkFounding keeps a node that has lost its directory from starting as a second, empty region under the address and
-// the keys of the first. No setting can permit that start, because settings outlive the directory: the permission is in
-// the directory itself.
+// checkFounding guards the creation of a new region. A node that has lost its data directory must not start as a
+// second, empty region with the address and keys of the first. No setting can override this, because settings survive
+// the loss of the directory. Instead, "aureole cluster init" marks the directory itself.
 func (n *Node) checkFounding(ctx context.Context) error {
 	dir, sign := n.cfg.Dir, "this server has settings of a node"
 	if dir.Used() || dir.Initialized() {
@@ -41,14 +41,15 @@ func (n *Node) mayFoundAgain() bool {
 	return !n.hasNodeSettings() && n.cfg.Token == "" && !n.cfg.ComputeOnly
 }
 
-// awaitCaller listens for three election timeouts where a node without settings would.
+// awaitCaller listens on the default cluster port for three election timeouts, and returns the address of any node that
+// connects. Such a connection shows that this machine was a cluster node.
 //
 // Nodes ping each other twice in an election timeout. But the first ping after a response is skipped, and the second
 // fails on the old connection, so a node that has only just stopped gets no new connection for more than one timeout.
 // If its machine was unreachable, the caller's TCP also waits a second before it repeats a SYN.
 func (n *Node) awaitCaller(ctx context.Context) net.Addr {
 	if n.cfg.EndpointIP.IsLoopback() {
-		return nil // a server for this machine only starts without the delay
+		return nil // a loopback-only server skips this delay
 	}
 	l, err := n.cfg.Network.Listen(ctx, "tcp", net.JoinHostPort(n.cfg.EndpointIP.String(), defaultPort))
 	if err != nil {

@@ -22,7 +22,7 @@ type CertificateRequest struct {
 	Names []string
 }
 
-// Certificate is a certificate and that of its authority, in DER. Both are empty if the cluster has no authority.
+// Certificate is a certificate and its CA certificate, in DER. Both are empty if the cluster has no authority.
 type Certificate struct{ Leaf, Authority []byte }
 
 func certificateCall() peer.Endpoint[CertificateRequest, Certificate] {

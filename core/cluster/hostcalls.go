@@ -53,7 +53,7 @@ func (h HostCalls) toAgent(
 func (h HostCalls) alone() bool            { return h.Node.store.KV.Alone() }
 func (h HostCalls) isLocal(id string) bool { return h.alone() || id == h.Node.ID() }
 
-// Open begins a call of this host's agent to the agent of another host.
+// Open starts a call of this host's agent to the agent of another host.
 func (h HostCalls) Open(ctx context.Context, hostID string, m peer.Method, request []byte) (*peer.Conn, error) {
 	p := h.Node.Peer()
 	if p == nil {

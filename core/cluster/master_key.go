@@ -10,9 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Resume gives the node its store, and opens the master key. On a cluster node, it switches the metadata store to the
-// replicated engine and waits for a majority. The caller must call Disconnect before it closes the metadata store, even
-// after an error.
+// Resume attaches the metadata store to the node, and opens the master key. On a cluster node, it switches the metadata
+// store to the replicated engine and waits for a majority. The caller must call Disconnect before it closes the
+// metadata store, even after an error.
 func (n *Node) Resume(ctx context.Context, store *datadir.Store) (err error) {
 	if err := n.openKeyring(store); err != nil {
 		return err

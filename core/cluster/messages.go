@@ -33,7 +33,7 @@ const (
 type spoolPeers struct {
 	node   *Node
 	store  *membership.Store
-	waking *controller.Controller[string] // by node
+	waking *controller.Controller[string] // keyed by node
 
 	mu     sync.Mutex
 	failed map[string]time.Time       // keyed by node

@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/cluster/health"
 )
 
-// Monitor observes a server and its cluster for package health, from the beginning of the start on. It sees each part
-// as soon as it is told of it. All methods are safe for concurrent use.
+// Monitor observes a server and its cluster for package health, starting early in startup. Components are added as they
+// open. All methods are safe for concurrent use.
 type Monitor struct {
 	// Process returns the state of the server. It must be set before the first call of a method.
 	Process func() health.Process

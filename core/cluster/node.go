@@ -168,8 +168,8 @@ func (n *Node) self() membership.NodeInfo {
 	}
 }
 
-// readIdentity reads the key of this node, or creates it. A node must start on a full disk, even with a program that
-// is its first to need a key. The cluster version then waits until the node has been started with a key.
+// readIdentity reads the key of this node, or creates it. A node must start on a full disk, even after an upgrade to
+// the first release that needs a key. The cluster version then waits until the node has been started with a key.
 func (n *Node) readIdentity() (err error) {
 	n.identity, err = n.cfg.Dir.Identity()
 	if errors.Is(err, syscall.ENOSPC) && n.cfg.Dir.Membership() != nil {
@@ -355,7 +355,7 @@ func CheckAddress(address string) error {
 	return nil
 }
 
-// connect begins to accept calls of other nodes on the listener.
+// connect starts to accept calls of other nodes on the listener.
 func (n *Node) connect() (*membership.Node, error) {
 	dir := n.cfg.Dir
 	if !n.joined {

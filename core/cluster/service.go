@@ -71,7 +71,7 @@ type Service struct {
 	counted         atomic.Pointer[counts]
 	round           atomic.Int64          // round number of the last repairOrder
 	differingShards atomic.Int64          // shards whose replicas differed at the last comparison
-	lostBodies      atomic.Int64          // at the last scrub
+	lostBodies      atomic.Int64          // objects with missing data at the last scrub
 	auditDelivery   atomic.Pointer[error] // the result of the last one
 
 	stop    context.CancelFunc

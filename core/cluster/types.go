@@ -22,8 +22,8 @@ type Status struct {
 	Problem      string       `json:"problem,omitempty"` // why this node cannot serve requests
 	Tolerates    int          `json:"tolerates"`         // nodes that may fail now without stopping requests
 	Exposed      int          `json:"exposed"`           // partitions whose replicas the ring puts on one node
-	PendingVotes int          `json:"pendingVotes"`      // votes that are still to be added or removed
-	PendingMoves int          `json:"pendingMoves"`      // replicas of partitions that later steps of the ring move
+	PendingVotes int          `json:"pendingVotes"`      // Raft voters that have yet to be added or removed
+	PendingMoves int          `json:"pendingMoves"`      // partition replicas that later rebalancing steps will move
 	// replicas of blobs that are missing or misplaced; -1 if not known
 	PendingReplicas int64      `json:"pendingCopies"`
 	Redundancy      Redundancy `json:"redundancy,omitzero"` // missing if an older release responds
@@ -49,7 +49,7 @@ type NodeStatus struct {
 	Host        bool     `json:"host"`        // it runs instances
 	ComputeOnly bool     `json:"computeOnly"` // it stores no records and no blobs
 	Coordinator bool     `json:"coordinator"` // it runs the background work that only one node of the cluster does
-	Votes       int      `json:"votes"`       // number of shards
+	Votes       int      `json:"votes"`       // number of shards in which it is a Raft voter
 	Leads       int      `json:"leads"`
 	Devices     []uint16 `json:"devices"`
 	Blobs       int64    `json:"blobs"`
@@ -85,26 +85,27 @@ type HostStatus struct {
 type HostInstance struct {
 	ID         string `json:"id"`
 	State      string `json:"state"`
-	RecoversOn string `json:"recoversOn,omitempty"` // if its host is lost now
+	RecoversOn string `json:"recoversOn,omitempty"` // the host that would take over if its host failed now
 	MovesTo    string `json:"movesTo,omitempty"`
 	MoveError  string `json:"moveError,omitempty"`
 }
 
-// Change is a change of a node.
+// Change is an administrative operation on a node.
 type Change struct {
 	Verb  string `json:"verb"`   // cordon, drain, remove or promote; with Plan also join
 	Node  string `json:"member"` // name, address or id
 	Force bool   `json:"force,omitempty"`
-	Plan  bool   `json:"plan,omitempty"` // change nothing
+	Plan  bool   `json:"plan,omitempty"` // dry run
 
-	InstancesOnly bool `json:"instancesOnly,omitempty"` // a drain leaves votes and blobs on the node
+	// drain only instances; the node stays a Raft voter and keeps its blobs
+	InstancesOnly bool `json:"instancesOnly,omitempty"`
 
 	// For a join.
 	Zone   string  `json:"zone,omitempty"`
 	Weight float64 `json:"weight,omitempty"` // size of its disk in GiB; 0 means the size of the largest device
 }
 
-// HostOnly reports whether the change leaves the votes and the blobs of the node unchanged.
+// HostOnly reports whether the change leaves the node's Raft membership and blobs unchanged.
 func (c Change) HostOnly() bool {
 	return c.Verb == "cordon" || c.Verb == "drain" && c.InstancesOnly
 }

@@ -72,7 +72,7 @@ type engine struct {
 // timer.
 type entry struct {
 	due    bool          // the key was added since its last call began
-	urgent bool          // and by AddNow
+	urgent bool          // it was added by AddNow
 	added  chan struct{} // wakes While during a call
 
 	timer   *time.Timer   // ends the wait for the next call
@@ -233,7 +233,7 @@ func (c *engine) enqueue(key any, urgent bool) {
 	}
 }
 
-// serve reconciles one key until the key has to wait, or nothing more is asked for it.
+// serve reconciles one key until the key has to wait, or is no longer queued.
 func (c *engine) serve(ctx context.Context, key any, e *entry) {
 	growStack(false)
 	for again := true; again; {

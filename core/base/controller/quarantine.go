@@ -100,7 +100,7 @@ func (q *Quarantine) Close() {
 	q.store()
 }
 
-// store forgets the items that are no longer suspect, and saves the journal. The caller holds q.mu.
+// store drops the items that are no longer suspect, and saves the journal. The caller holds q.mu.
 func (q *Quarantine) store() {
 	maps.DeleteFunc(q.journal.Items, func(_ string, i *Item) bool {
 		return !i.Running && (i.Crashes == 0 || time.Since(q.started) > i.duration()+observation)
@@ -122,7 +122,7 @@ func (q *Quarantine) List() []Item {
 	return list
 }
 
-// Release forgets the crashes of an item. It returns false if no such item is known.
+// Release drops the crashes of an item. It returns false if no such item is known.
 func (q *Quarantine) Release(id string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

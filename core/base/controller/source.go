@@ -60,7 +60,7 @@ func Rows(store kv.Store, prefix string) Source[string] {
 	return Watch(store, list, Written(prefix))
 }
 
-// Written returns the last argument of [Watch] that adds the written rows with a prefix, as [Rows] does.
+// Written returns the last argument of [Watch] that adds the written rows with the given prefix, as [Rows] does.
 func Written(prefix string) func(kv.Event, func(string)) {
 	return func(commit kv.Event, add func(string)) {
 		for _, put := range commit.Puts {
@@ -98,8 +98,8 @@ func listSingleton(_ context.Context, add func(Singleton)) error {
 // Every returns a source that runs a job at once and then after every period.
 func Every(period time.Duration) Source[Singleton] { return Resync(period, listSingleton) }
 
-// OnPut returns a source that runs a job at once and then after every commit that writes a row of the control shard
-// with one of the prefixes.
+// OnPut returns a source that runs a job at once and then after every commit that writes a control shard row with one
+// of the prefixes.
 func OnPut(store kv.Store, prefixes ...string) Source[Singleton] {
 	return Watch(store, listSingleton, func(commit kv.Event, add func(Singleton)) {
 		for _, put := range commit.Puts {

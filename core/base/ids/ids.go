@@ -1,5 +1,5 @@
-// Package ids creates and checks the IDs of resources. An ID is a prefix for the kind, a dash, and 17 hexadecimal
-// digits: vpc-0a1b2c3d4e5f60718.
+// Package ids creates and checks the resource IDs. An ID is a prefix for the kind, a dash, and 17 hexadecimal digits:
+// vpc-0a1b2c3d4e5f60718.
 //
 // # Guarantees
 //

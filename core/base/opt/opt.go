@@ -15,7 +15,7 @@ func Or[T any](member *T, byDefault T) T {
 	return *member
 }
 
-// NonZero returns v as a member, which is absent if v is the zero value.
+// NonZero returns v as an optional field, which is nil if v is the zero value.
 func NonZero[T comparable](v T) *T {
 	var zero T
 	if v == zero {

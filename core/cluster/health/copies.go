@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Copies says on how many disks of one server the metadata store and the keys are up to date.
+// Copies specifies on how many disks of one server the metadata store and the keys are up to date.
 type Copies struct {
 	Store  int               `json:"store"`
 	Keys   int               `json:"keys"`

@@ -59,7 +59,7 @@ func (a *assessment) devices() {
 	}
 }
 
-// count returns, by node, the number of working devices that are to take data and satisfy ok.
+// count returns, by node, the number of working devices that should take data and satisfy ok.
 func (a *assessment) count(ok func(blobpool.DeviceUsage) bool) map[string]int {
 	by := make(map[string]int)
 	for _, u := range a.Devices {

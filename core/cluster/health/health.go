@@ -145,7 +145,7 @@ func Kinds() []Kind {
 	}
 }
 
-// Problem is something that is wrong.
+// Problem is a detected health problem.
 type Problem struct {
 	Kind    Kind   `json:"kind"`
 	What    string `json:"what"`

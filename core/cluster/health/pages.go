@@ -14,7 +14,8 @@ func (k Kind) Page() string {
 	return site + "/docs/problems/" + string(k) + ".html"
 }
 
-// MarshalJSON adds the page of the problem. The page is no field, so that no other node can choose the link.
+// MarshalJSON adds the problem's documentation link. It is not a stored field, so that no other node can choose the
+// link.
 func (p Problem) MarshalJSON() ([]byte, error) {
 	type fields Problem
 	return json.Marshal(struct {

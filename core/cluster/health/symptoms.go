@@ -91,7 +91,7 @@ func CauseOf(err error) Cause {
 	return map[errs.Kind]Cause{errs.NoSpace: "space", errs.Corrupt: "damage"}[errs.KindOf(err)]
 }
 
-// symptoms comes after the checks, whose problems are the likely causes.
+// symptoms reports observed symptoms. It runs after the checks, whose problems are the likely causes.
 func (a *assessment) symptoms() {
 	first := ""
 	if len(a.Problems) > 0 {

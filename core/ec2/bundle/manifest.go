@@ -29,7 +29,7 @@ import (
 // Suffix is the file name suffix of a manifest.
 const Suffix = ".manifest.xml"
 
-// The types of images.
+// The image types.
 const (
 	Machine = "machine"
 	Kernel  = "kernel"

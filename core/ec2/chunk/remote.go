@@ -31,7 +31,7 @@ func (s *Store) Stored(ctx context.Context, id string, index int64) (Hash, []byt
 	}
 	body, err := s.download(ctx, object)
 	if kind := errs.KindOf(err); kind == errs.NotFound || kind == errs.Corrupt {
-		return h, nil, nil // which fails to decode
+		return h, nil, nil // the empty data fails to decode
 	}
 	return h, body, err
 }

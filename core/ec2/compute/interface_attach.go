@@ -69,7 +69,7 @@ func (s *Service) checkAttachInterface(i *records.Instance, nic *network.Interfa
 	return t.checkInterfaces(len(have) + 1)
 }
 
-// DetachInterface begins to detach a network interface other than the primary one. The attachment ends when the host
+// DetachInterface starts to detach a network interface other than the primary one. The attachment ends when the host
 // has removed the interface; with force, the host does not wait for the guest. The attachment ends at once if the
 // instance is stopped, or if force is set and the host is lost.
 func (s *Service) DetachInterface(ctx context.Context, account, attachment string, force bool) error {

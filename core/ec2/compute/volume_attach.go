@@ -93,7 +93,7 @@ func checkAttach(i *records.Instance, d *records.Volume, device string) error {
 	return nil
 }
 
-// DetachVolume begins to detach a volume. instance and device may be empty. It returns the instance and its attachment.
+// DetachVolume starts to detach a volume. instance and device may be empty. It returns the instance and its attachment.
 func (s *Service) DetachVolume(
 	ctx context.Context, account, id, instance, device string, force bool,
 ) (from string, out records.Disk, err error) {

@@ -66,12 +66,12 @@ const SerialConsole uint16 = 0
 // Key is a public key with which a user may log in. It is also a message between nodes.
 type Key struct{ User, OpenSSH string }
 
-// Instances reads the records of instances. *compute.Service implements it.
+// Instances reads the instance records. *compute.Service implements it.
 type Instances interface {
 	Instance(ctx context.Context, account, id string) (*records.Instance, error)
 }
 
-// Hosts reaches the host of a guest.
+// Hosts gives access to the host of a guest.
 type Hosts interface {
 	// Connect opens a port or the SerialConsole. ctx must last as long as the stream, whose Close interrupts Read and
 	// Write.

@@ -93,7 +93,7 @@ type Event struct {
 	Instance, Message string `json:",omitempty"`
 }
 
-// The types of events, as Spot Fleet names them.
+// The event types, as Spot Fleet names them.
 const (
 	FleetChange    = "fleetRequestChange"
 	InstanceChange = "instanceChange"

@@ -55,7 +55,7 @@ func (f *Fleet) quota() quota.Name {
 // stored is the row of a fleet.
 type stored struct {
 	*Fleet
-	Sealed []byte // the configuration; its context is the key of the row
+	Sealed []byte // the configuration; its context is the row key
 }
 
 // get returns a fleet with its tags, or an error of kind errs.NotFound.

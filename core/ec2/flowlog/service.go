@@ -55,7 +55,7 @@ func (s *Service) Create(
 	if dryRun || !controlstore.IsDryRun(err) { // nil for a repeated client token
 		return made, err
 	}
-	if spec.Group != "" { // as in AWS, only a delivery tries the role
+	if spec.Group != "" { // as in AWS, the role is not checked until the first delivery
 		return s.Network.CreateFlowLogs(ctx, who.AccountID, spec)
 	}
 	l := &network.FlowLog{ID: "fl-0", Account: who.AccountID, Settings: spec.FlowLogSettings}

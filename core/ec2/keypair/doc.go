@@ -10,7 +10,7 @@
 //   - Imported keys are RSA keys of 1024 to 16384 bits or ED25519 keys, in the format of OpenSSH, RFC 4716, PEM or DER.
 //     All others are refused, so that a stored key can be written to a guest's authorized_keys unchanged.
 //
-// The package is independent of instances.
+// The package does not depend on instances.
 //
 // # Control shard rows
 //

@@ -234,7 +234,7 @@ func (c Choice) RemoveFrom(list []Choice) []Choice {
 	return slices.DeleteFunc(list, func(other Choice) bool { return other.Pool == c.Pool })
 }
 
-// Request returns the launch of the given instances in one market, whichever market the template names.
+// Request returns the launch of some instances in one market, whichever market the template names.
 func (c Choice) Request(caller ec2policy.Caller, spot bool, minCount, maxCount int) Request {
 	p, market := Parameters{}, Parameters{}
 	maps.Copy(p, c.Overrides)

@@ -27,7 +27,7 @@ type Retry struct {
 	NotBefore time.Time // the end of the backoff
 }
 
-// BackOff begins a backoff, unless one is running.
+// BackOff starts a backoff, unless one is running.
 func (r *Retry) BackOff() {
 	switch since := time.Since(r.NotBefore); {
 	case since < 0:

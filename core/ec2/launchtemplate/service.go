@@ -28,7 +28,7 @@ const (
 )
 
 var (
-	templates = table.Table[Template]{ // by id
+	templates = table.Table[Template]{ // keyed by id
 		Prefix: RowPrefix, EC2Tags: func(t *Template) *tags.Set { return &t.Tags },
 		Quota: quota.Define(quota.Spec{
 			Name: "launch-templates", Default: 5000, Reason: limitExceeded, Counter: "launch.c*",
@@ -37,7 +37,7 @@ var (
 		Authority: templateAuthority,
 	}
 	idsByName = table.Table[string]{Prefix: "launch.n", NoAuthority: true}
-	versions  = table.Table[storedVersion]{ // by versionName
+	versions  = table.Table[storedVersion]{ // keyed by versionName
 		Prefix: "launch.v", Secrets: func(v *storedVersion) []*[]byte { return []*[]byte{&v.SealedUserData} },
 		NoAuthority: true,
 	}

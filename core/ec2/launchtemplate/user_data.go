@@ -16,7 +16,7 @@ const userData = "UserData"
 // storedVersion is the row of a Version.
 type storedVersion struct {
 	Version
-	// SealedUserData replaces the parameter UserData. Its context is the key of the row.
+	// SealedUserData replaces the parameter UserData. Its context is the row key.
 	SealedUserData []byte `json:",omitempty"`
 }
 

@@ -102,7 +102,7 @@ func (c *accountCache) follows(accounts [2]string) bool {
 	return c.Follows(accounts[0]) || c.Follows(accounts[1])
 }
 
-// weigh returns the weight of a record and the accounts that it counts for. An absent record weighs nothing.
+// weigh returns the weight of a record and the accounts that it is charged to. An absent record weighs nothing.
 func (c *accountCache) weigh(tag byte, id string) (int, [2]string) {
 	if tag == tagInterface {
 		if k := c.st.nics.find(id); k != 0 {

@@ -97,7 +97,7 @@ func (s *Service) removeAccount(ctx context.Context, account string) (done bool,
 	return true, nil
 }
 
-// removeSome deletes the given records of the first kind that the account still has.
+// removeSome deletes a batch of records of the first kind that the account still has.
 func (tx *Tx) removeSome() {
 	st, account := tx.state(), tx.account
 	var nics []string

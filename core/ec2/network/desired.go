@@ -76,7 +76,7 @@ type DesiredRoute struct {
 // TargetKind is the kind of a route's target.
 type TargetKind uint8
 
-// The kinds of targets.
+// The target kinds.
 const (
 	TargetBlackhole       TargetKind = iota // the target was deleted, or detached from the VPC
 	TargetInternetGateway                   // an internet gateway that is attached to the VPC
@@ -143,7 +143,8 @@ func (s *Service) Desired(interfaces []string) (Desired, error) {
 	return s.desired(byVPC, maps.Keys(byVPC), nics.record), nil
 }
 
-// desired derives some VPCs. byVPC holds the host's interfaces in those VPCs and their peers. The caller holds s.mu.
+// desired computes the desired state of the given VPCs. byVPC holds the host's interfaces in those VPCs and their
+// peers. The caller holds s.mu.
 func (s *Service) desired(byVPC map[string][]slot, vpcs iter.Seq[string], record func(slot) *Interface) Desired {
 	st := s.mu.state
 	for _, slots := range byVPC {

@@ -30,7 +30,7 @@ func (f *Frontend) WithNodes(nodes []FrontendNode) *Frontend {
 	return &c
 }
 
-// Hosts returns the distinct hosts that are to serve the load balancer, in the order of their interfaces. f may be nil.
+// Hosts returns the distinct hosts that should serve the load balancer, in the order of their interfaces. f may be nil.
 func (f *Frontend) Hosts() (all []string) {
 	if f == nil {
 		return nil

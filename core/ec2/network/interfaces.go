@@ -247,7 +247,7 @@ func (tx *Tx) SetHostname(eni string, hostnameType *string, recordA, recordAAAA 
 	return renamed, err
 }
 
-// takeAutoPublic assigns an automatic public address to an interface that is to have one and has none.
+// takeAutoPublic assigns an automatic public address to an interface that should have one and has none.
 func (tx *Tx) takeAutoPublic(nic *Interface) error {
 	if !nic.AutoPublic || nic.Addresses[0].Public.IsValid() {
 		return nil
@@ -314,7 +314,7 @@ func (tx *Tx) StopInstance(instance string) error {
 	})
 }
 
-// StartInstance assigns automatic public addresses to the interfaces of an instance that are to have one and have none.
+// StartInstance assigns automatic public addresses to the interfaces of an instance that should have one and have none.
 func (tx *Tx) StartInstance(instance string) error {
 	return tx.locked(func() error {
 		for _, nic := range tx.ofInstance(instance) {

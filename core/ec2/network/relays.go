@@ -87,7 +87,7 @@ func (p Pool) appendTopic(topics []string, a netip.Addr, to *share.Routes) []str
 	return append(topics, topic)
 }
 
-// RouteRelay routes the row with a key, which makes a host the relay of a block.
+// RouteRelay routes the row with the given key, which makes a host the relay of a block.
 func RouteRelay(key []byte, block netip.Prefix, host string, to *share.Routes) {
 	to.Add(key, familyTopic(block))
 	to.Link(share.Node(host), blockTopic(block))

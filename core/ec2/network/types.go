@@ -181,7 +181,7 @@ type NATGateway struct {
 	Subnet    string    `msg:"s"`
 	Interface string    `msg:"e"` // no longer exists once the gateway is deleted
 	Private   bool      `msg:"p,omitempty"`
-	Host      string    `msg:"h,omitempty"` // host that is to serve the gateway; empty if there is none
+	Host      string    `msg:"h,omitempty"` // host that should serve the gateway; empty if there is none
 	ServedBy  string    `msg:"b,omitempty"` // the last host that has reported the gateway to be in effect
 	Created   time.Time `msg:"t"`
 
@@ -214,10 +214,10 @@ type Frontend struct {
 // FrontendNode is an interface of a load balancer with its host.
 type FrontendNode struct {
 	Interface string `msg:"e"`
-	Host      string `msg:"h,omitempty"` // host that is to serve the interface; empty if there is none
+	Host      string `msg:"h,omitempty"` // host that should serve the interface; empty if there is none
 	ServedBy  string `msg:"b,omitempty"` // the last host that has reported the interface to be in effect
 	Failure   string `msg:"f,omitempty"` // why Host does not serve the load balancer as it is configured
-	Withdrawn bool   `msg:"w,omitempty"` // from DNS, because its zone has too few healthy targets
+	Withdrawn bool   `msg:"w,omitempty"` // removed from DNS, because its zone has too few healthy targets
 }
 
 // Peering is a VPC peering connection.

@@ -63,7 +63,7 @@ func (r *Result) Replied() bool { return r.Return.End != Dropped }
 
 // Hop is a component on a path.
 type Hop struct {
-	// ID belongs to an interface, group, ACL, route table, gateway, peering or endpoint. It is empty for the internet.
+	// ID identifies an interface, group, ACL, route table, gateway, peering or endpoint. It is empty for the internet.
 	ID          string `json:",omitempty"`
 	VPC, Subnet string `json:",omitempty"`
 	// Interface is the interface for which the component was applied, and Owner its instance or NAT gateway.

@@ -14,7 +14,7 @@ import (
 // Guest describes how a guest handles packets that are routed to it but addressed elsewhere.
 type Guest uint8
 
-// The kinds of guests. Both kinds that forward do so by the interface that has received the packet.
+// The guest kinds. Both kinds that forward do so by the interface that has received the packet.
 const (
 	Receives    Guest = iota // the packet ends there
 	Forwards                 // unchanged

@@ -19,7 +19,7 @@ type Host struct {
 	Up           bool
 	Unresponsive bool  // the host is up, but does not respond at the moment
 	Cordoned     bool  // the host accepts no further instances
-	Draining     bool  // and no volumes
+	Draining     bool  // it also gets no new volumes
 	VCPUs        int64 // allocatable capacity
 	MemoryMiB    int64
 	UsedVCPUs    int64
@@ -27,7 +27,7 @@ type Host struct {
 	Disk         Disk
 }
 
-// Disk is the space for volumes on a host. The zero value means a host that has reported none, and holds all.
+// Disk is the space for volumes on a host. The zero value stands for a host that has reported none, and holds all.
 type Disk struct {
 	SizeMiB, FreeMiB int64
 	Full             bool // the host can make no further volume

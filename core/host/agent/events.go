@@ -129,7 +129,7 @@ func (a *Agent) enqueueVM(name string, urgent bool) {
 	}
 }
 
-// followVMs passes the events of the hypervisor on until ctx is done. The first event has everything enqueued.
+// followVMs passes the events of the hypervisor on until ctx is done. The first event triggers a full resync.
 func (a *Agent) followVMs(ctx context.Context) {
 	for ev := range a.cfg.Hypervisor.Watch(ctx) {
 		switch ev.Kind {

@@ -146,8 +146,7 @@ func (k *leaseFence) enqueueUnfenced(ctx context.Context) error {
 	return err
 }
 
-// thaw continues the stopped emulators whose instances are still here, and kills the others before they execute
-// anything.
+// thaw resumes the stopped emulators whose instances are still here, and kills the others before they execute anything.
 func (k *leaseFence) thaw(ctx context.Context) error {
 	stopped, failed := k.fence.Stopped()
 	for _, id := range stopped {

@@ -85,7 +85,7 @@ func (l *hostLease) renew(ctx context.Context) error {
 	return nil
 }
 
-// checkHost continues or ends the guests that the fence has stopped, and then stores the state of the host.
+// checkHost resumes or kills the guests that the fence has stopped, and then stores the state of the host.
 func (l *hostLease) checkHost(ctx context.Context) (err error) {
 	problem, h := "", new(records.HostUsage)
 	if l.cfg.Hypervisor.Down() != nil {

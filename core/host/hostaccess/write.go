@@ -22,14 +22,14 @@ const (
 	maxPadding = 512      // bytes that a record may have besides the fields that this binary would encode
 )
 
-// writeRule authorizes operations on the rows with a prefix. rest is the key without the prefix.
+// writeRule authorizes operations on the rows with the given prefix. rest is the key without the prefix.
 type writeRule struct {
 	prefix string
 	allows func(w *write, op kv.Op, rest string) bool
 }
 
 // writeRules lists what a host may write to the control shard. No prefix may begin with another. A new kind of report
-// belongs in package hostapi. Keep SECURITY.md true.
+// belongs in package hostapi. Keep SECURITY.md in sync with it.
 func writeRules() []writeRule {
 	return []writeRule{
 		{records.LeasePrefix, (*write).lease},

@@ -36,7 +36,7 @@ type Shares interface {
 	NoteServed(host, account string)
 }
 
-// Files reads the files of images. *systembucket.Bucket implements it.
+// Files reads the image files. *systembucket.Bucket implements it.
 type Files interface {
 	ReadRange(ctx context.Context, key string, offset, length int64) (data []byte, size int64, err error)
 }

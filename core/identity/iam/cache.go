@@ -239,7 +239,7 @@ func (d *directory) readRow(v kv.View, row string) error {
 	return d.add([]byte(row), value.Data, value.Revision)
 }
 
-// readRows adds the rows with a prefix.
+// readRows adds the rows with the given prefix.
 func (d *directory) readRows(v kv.View, prefix string) (err error) {
 	it := v.Scan(kv.ScanOptions{Lower: []byte(prefix), Upper: keys.PrefixEnd([]byte(prefix))})
 	for ok := it.First(); ok && err == nil; ok = it.Next() {

@@ -207,8 +207,8 @@ func serverCertificate(_ *directory, r *certificateRecord) ServerCertificate {
 	return ServerCertificate{r.entity(), r.Body, r.Chain, unixTime(r.Expires)}
 }
 
-// CertificateUsersRow returns the key of a row that exists while load balancers use the certificate with an ID. Package
-// balancer writes the row.
+// CertificateUsersRow returns the key of a row that exists while load balancers use the certificate with the given ID.
+// Package balancer writes the row.
 func CertificateUsersRow(account, id string) []byte {
 	return []byte(CertificateUsersPrefix + account + id)
 }

@@ -28,10 +28,10 @@ type directory struct {
 	creds    map[string]heldCredential // keyed by access key id, for keys that can be used
 	usage    map[string]*usage         // keyed by the id of a key, a user or a role
 
-	signIns index[string, string, *signInRecord] // by account and id
+	signIns index[string, string, *signInRecord] // keyed by account and id
 
-	entities index[scope, string, record] // by name
-	folded   index[scope, string, record] // by name in lower case; without owners
+	entities index[scope, string, record] // keyed by name
+	folded   index[scope, string, record] // keyed by name in lower case; without owners
 	byID     map[string]record
 	byARN    map[string]record
 

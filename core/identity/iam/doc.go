@@ -22,8 +22,8 @@
 //
 // # Out of scope
 //
-// It does not verify signatures (core/base/sigv4 does) and knows no protocol. It does not store the policies of
-// resources: the package that keeps the resource passes them in [Request].
+// It does not verify signatures (core/base/sigv4 does) and knows no protocol. It does not store the resource policies:
+// the package that keeps the resource passes them in [Request].
 //
 // # Control shard rows
 //

@@ -73,7 +73,7 @@ var kinds = [...]struct {
 // String returns the resource type in ARNs: "instance-profile".
 func (k Kind) String() string { return kinds[k].resource }
 
-// Title returns the word for the kind in the names of actions: "InstanceProfile".
+// Title returns the word for the kind in the action names: "InstanceProfile".
 func (k Kind) Title() string { return kinds[k].title }
 
 // Quota returns how many entities of the kind an account may have.

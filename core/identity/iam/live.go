@@ -17,7 +17,7 @@ type Live struct {
 	secret        Secret // secret of an access key, which can be replaced under the same id
 }
 
-// Live begins to follow a credential that has just authenticated a request.
+// Live starts tracking a credential that has just authenticated a request.
 func (s *Service) Live(c *Credential) Live {
 	return Live{s, c.Principal.session, c.Principal.AccessKeyID, c.Principal.UserID, c.Secret}
 }

@@ -127,8 +127,8 @@ func (si *SessionIssuer) AssumeRoleWithWebIdentity(
 	return c, WebIdentity{p.ARN, id.Subject, id.Audience}, err
 }
 
-// trustIdentity returns the role that a asks for if the role trusts an identity, and the condition keys of the session.
-// It gives a the tags and the source identity of the token.
+// trustIdentity returns the requested role and the session's condition keys, if the role trusts the identity. It copies
+// the token's tags and source identity into a.
 func (si *SessionIssuer) trustIdentity(
 	a *AssumeRole, p *Provider, id *oidc.Identity,
 ) (*roleRecord, map[string][]string, error) {

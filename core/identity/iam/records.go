@@ -20,7 +20,7 @@ type accountRecord struct {
 	DisplayName string `msg:"d,omitempty"`
 	Email       string `msg:"e,omitempty"`
 	Created     int64  `msg:"t"`           // unix seconds
-	Closed      int64  `msg:"x,omitempty"` // since when its keys and sessions are refused
+	Closed      int64  `msg:"x,omitempty"` // when the account was closed; its keys and sessions are rejected
 	Revoked     int64  `msg:"R,omitempty"` // unix milliseconds; no session of that time or earlier is valid
 
 	Alias        string          `msg:"a,omitempty"`

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// Limits of roles.
+// Role limits.
 const (
 	MaxTrustBytes  = 2048 // maximum size of a trust policy, without whitespace
 	DefaultSession = 3600 // seconds

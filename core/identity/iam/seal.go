@@ -23,8 +23,7 @@ var (
 	ErrSealed = errors.New("iam: sealed secret is damaged")
 )
 
-// Sealer encrypts stored secrets with AES-256-GCM, under the newest version of the master key. It is safe for
-// concurrent use.
+// Sealer encrypts stored secrets with AES-256-GCM, under the newest master key version. It is safe for concurrent use.
 //
 // A sealed secret is format (1 byte, 1) | key check (4 bytes of a hash of the key) | nonce | ciphertext | tag. It can
 // be opened only with the context that it was sealed with, which names its row. So it cannot be copied to another row.
@@ -39,14 +38,14 @@ type Sealer struct {
 	delegate func(context string, sealed []byte) (Secret, error) // nil unless the sealer is keyless
 }
 
-// MasterKey is a version of the master key.
+// MasterKey is a master key version.
 type MasterKey struct {
 	Key []byte // key of KeySize bytes
 	// SessionsUntil is when the session tokens end that this version has sealed, unless it is the newest version.
 	SessionsUntil time.Time
 }
 
-// keyCheck identifies a version of the master key.
+// keyCheck identifies a master key version.
 type keyCheck [4]byte
 
 type sealKeys struct {
@@ -83,8 +82,8 @@ func NewKeylessSealer(open func(context string, sealed []byte) (Secret, error)) 
 // Keyless reports whether NewKeylessSealer has made the sealer. A service with such a sealer accepts no access key.
 func (s *Sealer) Keyless() bool { return s.delegate != nil }
 
-// SetKeys sets the versions of the master key, the oldest first. All versions open stored secrets, so that a rotation
-// can never make a row unreadable. After an error the keys are unchanged.
+// SetKeys sets the master key versions, the oldest first. All versions open stored secrets, so that a rotation can
+// never make a row unreadable. After an error the keys are unchanged.
 func (s *Sealer) SetKeys(versions []MasterKey) error {
 	keys := &sealKeys{byCheck: make(map[keyCheck]sealKey)}
 	for _, v := range versions {
@@ -146,7 +145,7 @@ func (s *Sealer) open(context string, sealed []byte) (Secret, error) {
 	return NewSecret(string(plain)), nil
 }
 
-// retired reports whether the sessions have ended that a version of the master key has sealed.
+// retired reports whether the sessions have ended that a master key version has sealed.
 func (s *Sealer) retired(version keyCheck, now time.Time) bool {
 	keys := s.keys.Load()
 	return version != keys.newest && !now.Before(keys.byCheck[version].sessionsUntil)

@@ -191,7 +191,7 @@ func (c *cache) locate(h Holder) (Holder, error) {
 	return Holder{h.Kind, append(ids, "")[0], h.Name}, err
 }
 
-// byID returns the entity with an id, or nil, and loads its account. likely is the account to try first, or "".
+// byID returns the entity with the given id, or nil, and loads its account. likely is the account to try first, or "".
 func (c *cache) byID(id, likely string) (r record, err error) {
 	partial := false
 	look := func(d *directory) { r, partial = d.byID[id], d.partial }

@@ -29,8 +29,7 @@ type Config struct {
 
 	// Closures tracks the closed accounts. If nil, others can use what a closed account has shared.
 	Closures *closure.Set
-	// Sharing describes what a paired region has to do with an account. It must not block. If nil, no account is
-	// shared.
+	// Sharing describes how an account is shared with a paired region. It must not block. If nil, no account is shared.
 	Sharing func(account string) Sharing
 
 	// Replica is the node's own copy of Store, which can be read without a quorum; nil means Store.

@@ -39,7 +39,7 @@ func WithService(ctx context.Context, name string, observe func(context.Context,
 	return context.WithValue(ctx, serviceKey{}, actingService{name, observe})
 }
 
-// BeginServiceCall begins a call, and records in the principal the other accounts that the call reaches. It returns nil
+// BeginServiceCall starts a call, and records in the principal the other accounts that the call reaches. It returns nil
 // unless ctx comes from [WithService]: work done during a request belongs to that request's audit record.
 func BeginServiceCall(ctx context.Context, who *Principal, action string) *ServiceCall {
 	by, _ := ctx.Value(serviceKey{}).(actingService)

@@ -55,7 +55,7 @@ type session struct {
 	ParentProof []byte `json:",omitempty"`
 	Name        string `json:",omitempty"` // name of the role's session or the federated user
 	Issued      int64  // unix seconds
-	Millis      int64  `json:",omitempty"` // after Issued
+	Millis      int64  `json:",omitempty"` // the millisecond part of Issued
 	Expires     int64
 	MFA         int64 `json:",omitempty"` // when the user gave a code, in unix seconds
 	SessionOptions
@@ -69,7 +69,7 @@ type session struct {
 	arn, userID string
 	resolved    *atomic.Pointer[resolvedSession]
 
-	sealedBy keyCheck // the version of the master key
+	sealedBy keyCheck // the master key version
 }
 
 // resolvedSession is a session resolved against one generation of the directory. Requests share it until the directory

@@ -40,7 +40,7 @@ func (p *Principal) origins() []string {
 	return append(slices.Clip(p.session.Via), p.AccountID)
 }
 
-// Guarded reports whether a principal may not weaken locks, because its keys may be those of a paired region.
+// Guarded reports whether a principal may not weaken locks, because its keys may be known to a paired region.
 func (s *Service) Guarded(p *Principal) bool {
 	return slices.ContainsFunc(p.origins(), func(account string) bool { return s.sharing(account).Guarded })
 }

@@ -48,7 +48,7 @@ type ProviderResponse struct {
 	Context     map[string][]string // condition keys of the request
 }
 
-// StartWithProvider begins the authorization code flow with the provider of an account. The redirect URI is callback
+// StartWithProvider starts the authorization code flow with the provider of an account. The redirect URI is callback
 // and the id of the account: with a common URI, the provider of one account could obtain the codes of another account's
 // provider (RFC 9700, section 4.4).
 func (si *SignIns) StartWithProvider(ctx context.Context, account, callback string) (r ProviderRedirect, err error) {
@@ -127,9 +127,8 @@ func (si *SignIns) verify(ctx context.Context, f *providerFlow, p *Provider) (*o
 	return id, err
 }
 
-// RolesOfCode exchanges an authorization code, and returns the ARNs of the roles that trust the person, with a token
-// for WithProvider. account is for the audit log; it is also set with an error if the provider has vouched for the
-// person.
+// RolesOfCode exchanges an authorization code, and returns the ARNs of the roles that trust the user, with a token for
+// WithProvider. account is for the audit log; it is also set with an error if the provider has vouched for the user.
 func (si *SignIns) RolesOfCode(
 	ctx context.Context, r ProviderResponse,
 ) (roles []string, token Secret, account string, err error) {

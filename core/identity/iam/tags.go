@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Limits of tags.
+// Tag limits.
 const (
 	MaxTags     = 50 // per entity
 	MaxTagKey   = 128

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// services are those whose use is recorded.
+// services lists the services whose last use is recorded.
 var services = [...]string{"s3", "ec2", "iam", "sts", "kms", "organizations", "cloudtrail"}
 
 // usageInterval is how often the times of last use are stored. A crash loses the times that are not stored yet, and

@@ -1,4 +1,5 @@
-// Package kms is KMS. It keeps master keys, which never leave it, and encrypts (seals) data keys with them.
+// Package kms implements the Key Management Service. It keeps master keys, which never leave it, and encrypts (seals)
+// data keys with them.
 //
 // Within an account, a key is named by its id (a UUID), its ARN, an alias or the ARN of an alias. A shared key belongs
 // to one account, and all accounts may use it. Rotation gives a key new material, which seals data keys from then on.

@@ -123,8 +123,8 @@ func (k *key) addMaterial(plain iam.Secret) error {
 }
 
 // MaterialID returns the id of a version of the key's material, or "" if the key is not symmetric. The id is derived
-// from nothing secret, so a rotation of the master key keeps it. The time tells apart materials that have the same
-// version, which happens if a key is rotated after the restore of an older backup.
+// from nothing secret, so a master key rotation keeps it. The time tells apart materials that have the same version,
+// which happens if a key is rotated after the restore of an older backup.
 func (k *Key) MaterialID(version int) string {
 	if !k.IsSymmetric() || version < 1 || version > k.Versions {
 		return ""

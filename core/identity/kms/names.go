@@ -22,7 +22,7 @@ const (
 	reservedPrefix = "alias/aws/"
 )
 
-// Error reasons: the codes that S3 returns for errors of KMS.
+// Error reasons: the codes that S3 returns for KMS errors.
 const (
 	NotFound          errs.Reason = "KMS.NotFoundException"
 	Disabled          errs.Reason = "KMS.DisabledException"

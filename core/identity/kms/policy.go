@@ -118,7 +118,7 @@ func (k *Key) AuthorizeService(ctx context.Context, authorize func(context.Conte
 	return err
 }
 
-// Use is something that a principal wants to do with a key.
+// Use describes a requested operation on a key.
 type Use struct {
 	Principal *iam.Principal
 	Action    string              // "kms:Decrypt"

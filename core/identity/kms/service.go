@@ -111,7 +111,7 @@ type key struct {
 	macKey    iam.Secret
 }
 
-// Open opens KMS.
+// Open opens the key service.
 func Open(ctx context.Context, c Config) (*Service, error) {
 	if c.Store == nil || c.Sealer == nil || c.Sealer.Keyless() && c.Delegate == nil {
 		return nil, errors.New("kms: config: store and sealer are needed, and a keyless sealer needs a delegate")

@@ -40,7 +40,7 @@ type spec struct {
 	algorithms  map[string][]string
 }
 
-// specOf returns the spec with a name. It returns an error for the specs that Go's standard library lacks.
+// specOf returns the spec with the given name. It returns an error for the specs that Go's standard library lacks.
 func specOf(name string) (spec, error) {
 	rsa := func(bits int) spec {
 		return spec{rsaBits: bits, algorithms: map[string][]string{

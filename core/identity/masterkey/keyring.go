@@ -1,5 +1,5 @@
-// Package masterkey keeps the versions of the master key, which seals the secrets in the metadata store, and rotates
-// that key while the cluster serves.
+// Package masterkey keeps the master key versions, which seals the secrets in the metadata store, and rotates that key
+// while the cluster serves.
 //
 // A rotation is a single commit of one row, which lists the key versions and holds the new key wrapped with each node's
 // own key. The key is thus replicated like the secrets that it encrypts: a node that has such a secret also has the
@@ -36,7 +36,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Row is the row of the control shard with the versions of the master key. It is missing until the first rotation.
+// Row is the row of the control shard with the master key versions. It is missing until the first rotation.
 const Row = "cluster.masterkey"
 
 // The purposes for which keys are encrypted in the row.
@@ -49,7 +49,7 @@ const (
 type record struct {
 	Versions []version         `json:"versions"`          // the oldest first
 	Wrapped  map[string][]byte `json:"wrapped,omitempty"` // the newest key for each node, by its id
-	Earlier  []byte            `json:"earlier"`           // the other keys sequentially, sealed with the newest
+	Earlier  []byte            `json:"earlier"`           // the other keys one after the other, sealed with the newest
 	Rotated  time.Time         `json:"rotated"`
 	Resealed bool              `json:"resealed,omitempty"` // a pass has found no secret that an older key has sealed
 	// the same, for a pass that began settleTime after the rotation
@@ -86,7 +86,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Keyring holds the versions of the master key on one node. It is safe for concurrent use.
+// Keyring holds the master key versions on one node. It is safe for concurrent use.
 type Keyring struct {
 	cfg    Config
 	sealer *iam.Sealer
@@ -227,7 +227,7 @@ func (k *Keyring) keysOf(r *record) (versions []iam.MasterKey, err error) {
 	return versions, nil
 }
 
-// unwrap learns the keys in a row. The caller holds k.mu.
+// unwrap decrypts and caches the keys in a row. The caller holds k.mu.
 func (k *Keyring) unwrap(wrapped, earlier []byte) error {
 	own, err := k.cfg.Key()
 	if err != nil {

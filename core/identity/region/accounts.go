@@ -134,7 +134,7 @@ func (s *Service) LiftGuard(ctx context.Context, id string, d time.Duration) err
 	return s.changeAccount(ctx, id, func(a *accountRecord) { a.LiftedUntil = until })
 }
 
-// Recover revokes the credentials of an account that the previous peer knows or may have made, and returns a new access
+// Recover revokes the credentials of an account that the former peer knows or may have made, and returns a new access
 // key of the account's root. The pair must have been cut.
 func (s *Service) Recover(ctx context.Context, id string) (iam.AccessKey, error) {
 	if a, ok := s.now().accounts[id]; !ok {

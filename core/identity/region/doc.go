@@ -11,7 +11,7 @@
 //   - Calls use TLS 1.3. Each side pins the public key that it learned during pairing.
 //   - The peer reaches only the accounts that this region's operator has named, and never the operator's own.
 //   - The peer knows the access keys of those accounts. So they are guarded: IAM denies every request that would weaken
-//     their retention locks or KMS keys. The guard remains after unpairing, because the previous peer still knows the
+//     their retention locks or KMS keys. The guard remains after unpairing, because the former peer still knows the
 //     access keys. Only this region's operator can lift it.
 //   - [Service.Cut], [Service.MakeHome] and [Service.Recover] need nothing from the peer.
 //

@@ -117,7 +117,7 @@ func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 			MinBackoff: heartbeatInterval, MaxBackoff: 5 * time.Second,
 			Sources: []controller.Source[controller.Singleton]{controller.OnPut(store, pairs.Prefix)},
 			Reconcile: func(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
-				if wait := time.Until(next); wait > 0 { // or the peer could cause commits in a tight loop
+				if wait := time.Until(next); wait > 0 { // otherwise the peer could cause commits in a tight loop
 					return controller.Result{AgainAfter: wait}, nil
 				}
 				next = time.Now().Add(heartbeatInterval / 2)

@@ -37,8 +37,8 @@ type pairRecord struct {
 
 // accountRecord is the row of an account that is shared, or was shared until the pair was cut.
 type accountRecord struct {
-	Follows     bool      // the peer is the home
-	Cut         bool      // only the guard is left
+	Follows     bool      // the peer is the account's home region
+	Cut         bool      // the regions were unpaired, and only the guard remains
 	Epoch       int64     // incremented when the home region changes; the higher epoch wins
 	Digest      string    // digest of the identities that were last taken from the home
 	LiftedUntil time.Time // the guard is suspended until this time

@@ -126,7 +126,7 @@ func (l *Ledger) Close() error {
 	return nil
 }
 
-// Used returns how many bytes an account's rows count for.
+// Used returns the bytes charged to an account for its rows.
 func (l *Ledger) Used(ctx context.Context, account string) (int64, error) {
 	if err := l.follower.CatchUp(ctx); err != nil {
 		return 0, controlstore.Failed("budget.Used", err)

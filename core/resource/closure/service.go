@@ -18,7 +18,7 @@ import (
 // Step does some work for an account. It must be safe to repeat, and is called again until it reports that it is done.
 type Step func(ctx context.Context, account string) (done bool, err error)
 
-// Hooks are what a service does for an account besides pausing its controllers and deleting its rows. Only Name is
+// Hooks are a service's account closure steps, beyond pausing its controllers and deleting its rows. Only Name is
 // required.
 type Hooks struct {
 	Name string // name of the resources, for messages: "instances"
@@ -60,7 +60,7 @@ func (i *Inventory) AddLock(format string, args ...any) (more bool) {
 	return len(i.Locks) < maxLocks
 }
 
-// Service executes the states of accounts. It is safe for concurrent use once its fields are set.
+// Service executes the account states. It is safe for concurrent use once its fields are set.
 type Service struct {
 	Store    kv.Store
 	Closed   *Set              // this node's set of closed accounts

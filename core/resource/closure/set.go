@@ -135,7 +135,8 @@ func (s *Set) load(it kv.Iterator, _ kv.Index) error {
 	return nil
 }
 
-// stateOf treats an account with an unreadable row as closed. The controller reports the row.
+// stateOf decodes an account's state. It treats an account with an unreadable row as closed. The controller reports the
+// row.
 func stateOf(value []byte) State {
 	if r, err := records.Decode(value); err == nil {
 		return r.State

@@ -41,7 +41,8 @@ func Unowned(prefixes ...string) (all []Family) {
 	return all
 }
 
-// Uncounted returns the families of rows that count for no budget, and whose keys have the account after the prefix.
+// Uncounted returns the families of rows that are not charged to any budget, and whose keys have the account after the
+// prefix.
 func Uncounted(prefixes ...string) (all []Family) {
 	for _, prefix := range prefixes {
 		all = append(all, Family{Prefix: prefix, Unowned: true, Owner: func(key, _ []byte) string {

@@ -17,8 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
-// Entry says under which terms an [Index] lists an id. A term is a path, such as "image/<viewer>/<owner>". Terms and
-// ids with a NUL are omitted.
+// Entry specifies under which terms an [Index] lists an id. A term is a path, such as "image/<viewer>/<owner>". Terms
+// and ids with a NUL are omitted.
 type Entry struct {
 	ID    string
 	Terms []string
@@ -236,7 +236,7 @@ func (x *Index) heads(paths []string, after string) (heads []posting, _ error) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for _, path := range slices.Compact(slices.Sorted(slices.Values(paths))) {
-		if path += "/"; strings.Contains(path, "\x00") { // from a client
+		if path += "/"; strings.Contains(path, "\x00") { // possible with client input
 			continue
 		}
 		for p, ok := x.first(path, ""); ok; p, ok = x.first(path, p.term[len(path):]+"\x01") {

@@ -23,7 +23,7 @@ func RunSweeper(ctx context.Context, store kv.Store, log *slog.Logger, metrics *
 			}
 			_, err = Sweep(ctx, store, now.Earliest.Add(-Retention), &position)
 			if position != nil {
-				next.AgainAfter = 10 * time.Second // or one account's tokens would hold up the others' for days
+				next.AgainAfter = 10 * time.Second // otherwise one account's tokens would hold up the others' for days
 			}
 			return next, err
 		},

@@ -3,8 +3,8 @@
 //
 // # Three ways to measure
 //
-//   - A [Meter] reads levels from a row of the control shard: this instance runs, this volume has 8 GiB. The [Journal]
-//     adds the reading to every commit that changes such a row, so the service has no further code.
+//   - A [Meter] reads levels from a control shard row: this instance runs, this volume has 8 GiB. The [Journal] adds
+//     the reading to every commit that changes such a row, so the service has no further code.
 //   - [AddDelta] changes a level that is the sum of many rows in an index shard, such as the bytes of a bucket. The
 //     service calls AddDelta in the commit that changes those rows.
 //   - A [Tally] counts requests and traffic in memory, and is stored once a minute.

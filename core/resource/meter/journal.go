@@ -24,7 +24,7 @@ const (
 	maxTagBytes = 8 << 10
 )
 
-// Meter reads the rows with a prefix. The prefixes of meters must not overlap.
+// Meter reads the rows with the given prefix. The prefixes of meters must not overlap.
 type Meter struct {
 	Prefix string
 	// Read depends only on its arguments. name is the key without the prefix. A row has the same Resource, or none, for
@@ -78,7 +78,7 @@ func secondOf(now kv.Time) int64 {
 
 // Journal records the changes of metered rows.
 type Journal struct {
-	Store  kv.Store // for the time
+	Store  kv.Store // used only as the time source
 	Meters []Meter
 }
 

@@ -40,7 +40,7 @@ type Product struct {
 	Types map[string]Unit
 	// Each successful call of the service with the signing name Signing counts once for the usage type Calls.
 	Signing, Calls string
-	// Chunked indicates that a call counts for the [Chunks] of its request or its response, whichever is larger.
+	// Chunked indicates that a call is billed by the [Chunks] of its request or its response, whichever is larger.
 	Chunked bool
 	// Actions holds the usage types of single actions, by their names. They take precedence over Calls.
 	Actions map[string]string

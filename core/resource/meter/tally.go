@@ -23,7 +23,7 @@ const (
 
 // Tally counts requests and traffic. It is safe for concurrent use. Add does nothing on a nil *Tally.
 type Tally struct {
-	Store kv.Store // for the time
+	Store kv.Store // used only as the time source
 
 	flushing lock.Mutex
 	waiting  []Record

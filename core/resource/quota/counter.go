@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Charge adds delta, which may be negative, to what an account uses. b is a batch of the control shard, planned on v.
-// If the usage grows beyond the limit, Charge returns [Service.Exceeded]. It also gives b the condition that the limit
+// Charge adds delta, which may be negative, to an account's quota usage. b is a control shard batch, planned on v. If
+// the usage grows beyond the limit, Charge returns [Service.Exceeded]. It also adds to b the condition that the limit
 // holds, so that concurrent commits cannot exceed the limit together.
 //
 // The limit of a quota from [Common] is enforced only after its first [Service.Recount].

@@ -1,5 +1,5 @@
-// Package quota holds the quotas of accounts: their names, their defaults, what the operator has set for single
-// accounts, and how much of each quota an account uses.
+// Package quota holds the account quotas: their names, their defaults, what the operator has set for single accounts,
+// and how much of each quota an account uses.
 //
 // A service enforces a quota in one of three ways:
 //

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// RowsOf returns the keys of the rows that belong to an account, in ascending order. So a row comes after its parent.
+// RowsOf returns the row keys that belong to an account, in ascending order. So a row comes after its parent.
 //
 // It seeks to the rows whose keys have the usual form. It reads all rows of a family with an Owner or a Parent, so it
 // is only for the operator's rare commands.

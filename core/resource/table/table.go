@@ -42,7 +42,7 @@ type Table[T any] struct {
 	NoAuthority bool
 }
 
-// Reader reads a row of the control shard. kv.View implements Reader.
+// Reader reads a control shard row. kv.View implements Reader.
 type Reader interface {
 	Get(key []byte) (kv.Value, error)
 }
@@ -84,7 +84,7 @@ func (t *Table[T]) decodeWithTags(r Reader, account, name string, value []byte) 
 // row returns a row, which has the revision 0 if it does not exist.
 func (t *Table[T]) row(r Reader, account, name string) (kv.Value, error) {
 	key := t.Key(account, name)
-	if len(key) > kv.MaxKeyLen { // from a client
+	if len(key) > kv.MaxKeyLen { // possible with client input
 		return kv.Value{}, nil
 	}
 	value, err := r.Get(key)

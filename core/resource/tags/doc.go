@@ -9,8 +9,8 @@
 //   - A resource has at most [MaxTags] tags. Keys and values have at most the lengths that AWS allows. Keys that begin
 //     with aws: are refused.
 //
-// The package knows only the ids of resources. It asks the [Owner] of a kind whether a resource exists. Functions that
-// read take a view, so that resources and their tags can come from one snapshot.
+// The package knows only the resource ids. It asks the [Owner] of a kind whether a resource exists. Functions that read
+// take a view, so that resources and their tags can come from one snapshot.
 //
 // # Control shard rows
 //

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Rules say how a service refuses tags. They are for services whose records hold their tags as a map, and whose API
+// Rules specify how a service refuses tags. They are for services whose records hold their tags as a map, and whose API
 // models limit the lengths.
 type Rules struct {
 	Duplicate Refusal // a request has a key twice

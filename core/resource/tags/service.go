@@ -133,7 +133,7 @@ func (s *Service) rowOf(v kv.View, account, id string) ([]byte, error) {
 	return nil, errs.New(errs.NotFound, InvalidID, "The ID '%s' is not valid", id[:min(len(id), shown)]).On(id)
 }
 
-// View returns a view of the control shard, for [Of] and [All]. The caller must close it.
+// View returns a control shard view, for [Of] and [All]. The caller must close it.
 func (s *Service) View(ctx context.Context) (kv.View, error) {
 	v, err := s.store.View(ctx, kv.Control)
 	if err != nil {

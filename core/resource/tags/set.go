@@ -68,7 +68,7 @@ func check(t Tag) error {
 	return nil
 }
 
-// IsReserved reports whether only the server can give and remove the tags with a key.
+// IsReserved reports whether only the server can give and remove the tags with the given key.
 func IsReserved(key string) bool { return len(key) >= 4 && strings.EqualFold(key[:4], "aws:") }
 
 // WithReserved returns s with tags that the server gives, whose keys begin with aws:. They do not count against MaxTags

@@ -33,7 +33,8 @@ func (r *Replicator) StatReplica(ctx context.Context, v replication.RemoteVersio
 		Compliance: info.Metadata.Get("X-Amz-Object-Lock-Mode") == string(minio.Compliance),
 		Hold:       info.Metadata.Get("X-Amz-Object-Lock-Legal-Hold") == string(minio.LegalHoldEnabled),
 	}}
-	s.Lock.Until, _ = time.Parse(time.RFC3339, info.Metadata.Get("X-Amz-Object-Lock-Retain-Until-Date")) // or none
+	// stays zero if absent or invalid
+	s.Lock.Until, _ = time.Parse(time.RFC3339, info.Metadata.Get("X-Amz-Object-Lock-Retain-Until-Date"))
 	if info.UserTagCount > 0 {
 		set, err := at.client.GetObjectTagging(ctx, at.bucket, at.key, minio.GetObjectTaggingOptions{VersionID: v.ID})
 		if err != nil {
@@ -79,7 +80,7 @@ func (r *Replicator) LockReplica(ctx context.Context, v replication.RemoteVersio
 	}))
 }
 
-// retentionOf rounds the date up, because the client sends whole seconds.
+// retentionOf converts a retention. It rounds the date up, because the client sends whole seconds.
 func retentionOf(l replication.Lock) (minio.RetentionMode, time.Time) {
 	until := l.Until.Add(time.Second - 1).Truncate(time.Second)
 	if l.Compliance {

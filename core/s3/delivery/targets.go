@@ -46,7 +46,7 @@ type Target struct {
 	plain string // account whose replicas have the keys of the originals; see keyOf
 }
 
-// Limits of targets.
+// Target limits.
 const (
 	maxName = 63
 	maxText = 2048
@@ -85,7 +85,7 @@ type row struct {
 	Created   time.Time
 }
 
-// RowPrefix begins the rows of targets.
+// RowPrefix begins the target rows.
 const RowPrefix = ctlTarget
 
 // Rows of the control shard.

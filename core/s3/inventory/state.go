@@ -71,7 +71,7 @@ func (s *Service) scan(ctx context.Context, lower, upper []byte, found func(key,
 	})
 }
 
-// each finds the configurations among the rows with a prefix.
+// each finds the configurations among the rows with the given prefix.
 func (s *Service) each(ctx context.Context, prefix []byte, found func(object.InventoryName)) error {
 	return s.scan(ctx, prefix, keys.PrefixEnd(prefix), func(key, _ []byte) error {
 		if n, ok := object.InventoryOfRow(key); ok {

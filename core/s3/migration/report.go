@@ -31,7 +31,7 @@ type Report struct {
 	Updated time.Time `json:"updated"`
 
 	Progress Progress `json:"progress"`
-	// Counts holds what is in the target, by a plural noun such as "buckets". Names that begin with "bytes" count
+	// Counts counts the items in the target, by a plural noun such as "buckets". Names that begin with "bytes" count
 	// bytes.
 	Counts map[string]int64 `json:"counts"`
 	// Work counts this run's completed work, such as "versions copied".

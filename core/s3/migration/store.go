@@ -28,7 +28,7 @@ const (
 	ReportInterval = 2 * time.Second
 
 	maxReports = 20
-	silence    = 15 * ReportInterval // after which a running migration counts as interrupted
+	silence    = 15 * ReportInterval // time after which a running migration counts as interrupted
 	// creationTime is the time after a claim within which the migration creates the bucket.
 	creationTime = 5 * time.Minute
 )

@@ -30,7 +30,7 @@ func newAnnotation() *annotation {
 	return &annotation{record: record{Version: v}}
 }
 
-// usage returns the bytes that the annotation counts for. One of an older version keeps counting as it was charged.
+// usage returns the annotation's quota usage. An annotation from an older release keeps its original charge.
 func (a *annotation) usage() int64 {
 	if a.Is(rows.FlagOverhead) {
 		return a.Size + AnnotationOverhead

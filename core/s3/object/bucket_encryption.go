@@ -18,7 +18,7 @@ const (
 // It is comparable.
 type BucketEncryption struct {
 	Method EncryptionMethod // EncryptNone: the server's default
-	// of KMS, as given by the client; "" is the default key of the writer's account
+	// the KMS key, as given by the client; "" is the default key of the writer's account
 	KeyID         string
 	BucketKey     bool
 	BlockCustomer bool // SSE-C is refused

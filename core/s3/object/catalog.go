@@ -148,7 +148,7 @@ func (ct *catalog) readBucketState(ctx context.Context, named Bucket, st *bucket
 	return b, nil
 }
 
-// bucketByID returns the bucket with an ID; nil if the bucket no longer exists.
+// bucketByID returns the bucket with the given ID; nil if the bucket no longer exists.
 func (ct *catalog) bucketByID(ctx context.Context, id rows.BucketID) (*bucket, error) {
 	v, err := ct.kv.Get(ctx, ct.shards.Bucket(id).Home(), rows.BucketStateKey(id))
 	if errors.Is(err, kv.ErrNotFound) {

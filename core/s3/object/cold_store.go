@@ -179,7 +179,8 @@ func (tx *keyTx) releaseBlobs(r *record, refs []blobref.Ref) {
 	r.Cold, r.Shared = rows.VersionID{}, ""
 }
 
-// releaseCold is releaseVersion's step for tiered data. The blobs that the version lists may still be those of a copy.
+// releaseCold is releaseVersion's step for tiered data. The blobs that the version lists may still be shared with a
+// copy.
 func (tx *keyTx) releaseCold(r *record) {
 	tx.writer.bodies.cold.Release(&tx.batch, r.Cold, r.ID)
 	if r.Is(rows.FlagManifest) {

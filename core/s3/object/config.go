@@ -39,9 +39,9 @@ type Config struct {
 	Blobs  *blobpool.Pool // larger objects
 	IAM    Authority      // authorizes every operation before it reads anything
 	Keys   *kms.Service   // KMS; if nil, only SSE-C is available
-	Quotas *quota.Service // the quotas of accounts; if nil, only buckets have quotas
+	Quotas *quota.Service // the account quotas; if nil, only buckets have quotas
 
-	Closures *closure.Set // the accounts whose buckets serve nobody; may be nil
+	Closures *closure.Set // closed accounts, whose buckets reject all requests; may be nil
 	Cold     cold.Access  // needed once a storage class is mapped to a remote tier
 
 	// default encryption of buckets without a default encryption: EncryptNone or EncryptS3

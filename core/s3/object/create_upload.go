@@ -47,7 +47,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 		return nil, errs.New(errs.Denied, iam.AccessDenied,
 			"Anonymous users cannot initiate multipart uploads.  Please authenticate.").On(in.Key)
 	}
-	if len(in.Tags) > 0 { // the request may be one of EC2, whose condition keys lack the tags
+	if len(in.Tags) > 0 { // the request may come from EC2, whose condition keys omit the tags
 		if err := s.access.allowValues(ctx, who, b, in.Key, requestTags(in.Tags), actPutObjectTagging); err != nil {
 			return nil, err
 		}
@@ -82,7 +82,8 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 		return nil, err
 	}
 	env.keep(&u.Detail)
-	// The commit is not conditioned on this: later changes count as concurrent with the upload.
+	// Record whether the key exists. The commit does not depend on this read: later changes count as concurrent with
+	// the upload.
 	tx := keyTx{writer: s.writer, ctx: ctx, b: b, key: in.Key, row: rows.ObjectKey(b.ID, in.Key)}
 	if err := tx.readCurrent(); err != nil {
 		return nil, err

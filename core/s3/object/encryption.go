@@ -25,7 +25,7 @@ type EncryptionMethod uint8
 const (
 	EncryptNone     EncryptionMethod = iota
 	EncryptS3                        // SSE-S3: with a key of the server
-	EncryptKMS                       // SSE-KMS: with a key of KMS
+	EncryptKMS                       // SSE-KMS: with a KMS key
 	EncryptKMSTwice                  // DSSE-KMS: the same, in two layers
 	// SSE-C: with a key that the client sends with each request, and that is never stored
 	EncryptCustomer
@@ -36,7 +36,7 @@ const (
 	actDecrypt         = "kms:Decrypt"
 )
 
-// usesKMS reports whether the method uses a key of KMS.
+// usesKMS reports whether the method uses a KMS key.
 func (m EncryptionMethod) usesKMS() bool { return m == EncryptKMS || m == EncryptKMSTwice }
 
 // CustomerKey is the key of a client for SSE-C. It is always formatted as "***", so that it never gets into logs.
@@ -70,7 +70,7 @@ type Encryption struct {
 // EncryptionInfo describes the encryption of an object.
 type EncryptionInfo struct {
 	Method      EncryptionMethod
-	KeyID       string // ARN of the key of KMS
+	KeyID       string // ARN of the KMS key
 	Context     string
 	BucketKey   bool
 	CustomerMD5 string // MD5 of the customer's key in the request
@@ -232,7 +232,7 @@ func keyContext(m EncryptionMethod, context string) []byte {
 	return append([]byte{'s', '3', byte(m)}, sum[:]...)
 }
 
-// keyFor returns the key of KMS that a request or a bucket names.
+// keyFor returns the KMS key that a request or a bucket names.
 func (kr *keyring) keyFor(ctx context.Context, who *iam.Principal, b *bucket, name string) (kms.Key, error) {
 	account := cmp.Or(who.AccountID, b.Owner.AccountID) // principals of services have no account
 	if who.Anonymous {

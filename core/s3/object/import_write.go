@@ -193,7 +193,8 @@ func (tx *keyTx) imported(in *ImportInput) (old *record, err error) {
 	return old, nil
 }
 
-// describe sets what can change without the object data. Not even the operator can weaken a compliance retention.
+// describe sets the metadata that can change independently of the object data. Not even the operator can weaken a
+// compliance retention.
 func (tx *keyTx) describe(r *record, in *ImportInput) (err error) {
 	if in.Lock != (ObjectLock{}) && !tx.b.Lock.Enabled {
 		return lockMissing()

@@ -206,7 +206,7 @@ func (s *BucketService) purgeShard(ctx context.Context, shard kv.Shard, id rows.
 	return err
 }
 
-// purgePage deletes the given rows of a family, and enqueues the blobs of parts for garbage collection.
+// purgePage deletes a batch of rows of a family, and enqueues the blobs of parts for garbage collection.
 func (s *BucketService) purgePage(
 	ctx context.Context, shard kv.Shard, id rows.BucketID, family byte,
 ) (more bool, err error) {

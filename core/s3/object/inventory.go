@@ -12,7 +12,7 @@ import (
 // InventoryName identifies a configuration of S3 Inventory.
 type InventoryName struct{ Bucket, ID string }
 
-// InventoryOfRow returns the configuration that a row of the control shard holds, if it holds one.
+// InventoryOfRow returns the configuration that a control shard row holds, if it holds one.
 func InventoryOfRow(row []byte) (_ InventoryName, ok bool) {
 	bucket, k, id := splitConfigEntryKey(row)
 	return InventoryName{bucket, id}, k == NamedInventory
@@ -21,8 +21,8 @@ func InventoryOfRow(row []byte) (_ InventoryName, ok bool) {
 // Row returns the key of the configuration in the control shard.
 func (n InventoryName) Row() []byte { return configEntryKey(n.Bucket, NamedInventory, n.ID) }
 
-// StatePrefix begins the rows that package inventory keeps about the configuration. They are deleted when the
-// configuration is replaced or deleted.
+// StatePrefix returns the key prefix of the rows that package inventory keeps about the configuration. They are deleted
+// when the configuration is replaced or deleted.
 func (n InventoryName) StatePrefix() []byte {
 	return configEntryKey(n.Bucket, inventoryState, n.ID+"\x00")
 }

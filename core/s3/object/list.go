@@ -88,7 +88,7 @@ func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (
 	return l.page, nil
 }
 
-// listSpan returns the options for a scan over the current versions of the keys with a prefix.
+// listSpan returns the options for a scan over the current versions of the keys with the given prefix.
 func listSpan(b rows.BucketID, prefix, delimiter string, max int) kv.ScanOptions {
 	lower := rows.ObjectKey(b, prefix)
 	o := kv.ScanOptions{Lower: lower, Upper: keys.PrefixEnd(lower)}

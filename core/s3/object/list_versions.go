@@ -42,7 +42,7 @@ type VersionEntry struct {
 	Owner        *Owner // shared with other entries
 	Checksums    []checksum.Algorithm
 	ChecksumType checksum.Type
-	Imported     bool // LastModified is from the source of a migration
+	Imported     bool // LastModified is from a migration source
 	Restore      *Restore
 }
 

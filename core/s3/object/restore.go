@@ -55,7 +55,7 @@ type RestoreResult struct {
 
 	StorageClass string
 	Size         int64 // in bytes
-	AddedDays    int64 // for which the version is now readable, and was not before
+	AddedDays    int64 // days by which the restore period was extended
 }
 
 // RestoreObject restores an archived version for some days.

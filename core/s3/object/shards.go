@@ -56,7 +56,7 @@ func loadShardMap(ctx context.Context, store kv.Store, shards int) (*rows.ShardM
 	return m, cmp.Or(err, m.Validate(shards))
 }
 
-// loadOrCreate returns a row of the control shard that is written once.
+// loadOrCreate returns a control shard row that is written once.
 func loadOrCreate(ctx context.Context, store kv.Store, row string, create func() ([]byte, error)) ([]byte, error) {
 	var v kv.Value
 	err := controlstore.Update(ctx, store, "shard map", func(b *kv.Batch) (err error) {

@@ -262,7 +262,7 @@ type ListEntry struct {
 	Owner        *Owner // shared with other entries
 	Checksums    []checksum.Algorithm
 	ChecksumType checksum.Type
-	Imported     bool // LastModified is from the source of a migration
+	Imported     bool // LastModified is from a migration source
 	Restore      *Restore
 }
 

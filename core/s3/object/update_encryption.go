@@ -23,7 +23,7 @@ type UpdateEncryptionInput struct {
 	BucketKey              bool
 }
 
-// UpdateEncryption encrypts the data key of an object with another key of KMS. Body, ETag and times do not change, and
+// UpdateEncryption encrypts the data key of an object with another KMS key. Body, ETag and times do not change, and
 // replicas are not updated.
 func (s *Service) UpdateEncryption(ctx context.Context, who iam.Principal, in *UpdateEncryptionInput) error {
 	return failed("object.UpdateEncryption", in.Key, s.updateEncryption(ctx, &who, in))

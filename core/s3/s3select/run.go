@@ -15,7 +15,7 @@ import (
 // Input describes the format of the object: CSV or JSON.
 type Input struct {
 	Compression string    // NONE, GZIP or BZIP2; "" is NONE
-	CSV         *CSVInput // or
+	CSV         *CSVInput // alternative to JSON
 	JSON        string    // LINES or DOCUMENT
 	// Only records that begin at or before this offset in the reader are processed. A negative value means all records.
 	LastStart int64
@@ -36,7 +36,7 @@ type CSVOutput struct {
 
 // Output describes the format of the result: CSV or JSON.
 type Output struct {
-	CSV  *CSVOutput // or
+	CSV  *CSVOutput // alternative to JSON
 	JSON *string    // the record delimiter; "" is a line feed
 }
 

@@ -26,7 +26,7 @@ type work struct {
 	costs
 	pause func() error // called periodically; may be nil
 	since int64        // steps since pause was last called
-	spent int64        // on this record
+	spent int64        // steps spent on this record
 	total int64
 	held  int   // bytes of texts that are kept for the rest of an expression, or of the query
 	err   error // why the query has to end
@@ -52,7 +52,7 @@ func (w *work) look() {
 	}
 }
 
-// next begins a record. read is the number of bytes processed so far.
+// next starts a record. read is the number of bytes processed so far.
 func (w *work) next(read int64) error {
 	w.total += w.spent
 	w.spent = 0

@@ -28,7 +28,7 @@ import (
 const (
 	// maxPending is how many actions of an alarm can wait. Beyond that the oldest fail.
 	maxPending = 25
-	// retryFor is how long after a change of state an action is retried.
+	// retryFor is how long after a state change an action is retried.
 	retryFor = time.Hour
 )
 
@@ -124,7 +124,7 @@ func (s *Service) admitActions(ctx context.Context, a *Alarm, by iam.Author) (er
 	return nil
 }
 
-// pending is an action that is due because of a change of state.
+// pending is an action that is due because of a state change.
 type pending struct {
 	ID     uint64
 	Action string
@@ -134,7 +134,7 @@ type pending struct {
 	Configured time.Time // configuration time of the alarm, when its state changed
 }
 
-// planTransition changes the state of an alarm, and makes the actions of the new state due.
+// planTransition changes the state of an alarm, and queues the new state's actions.
 func planTransition(tx table.Tx, a *Alarm, to Status) error {
 	from := a.Status
 	a.Status, a.Changed = to, time.Now()

@@ -25,7 +25,7 @@ const (
 type Composite struct {
 	Rule string
 	// Suppressor is the name or ARN of an alarm. While that is in the state ALARM, actions are held back. They also
-	// wait for some seconds after a change of state, and after the suppressor has left ALARM.
+	// wait for some seconds after a state change, and after the suppressor has left ALARM.
 	Suppressor      string   `json:",omitempty"`
 	Wait, Extension int      `json:",omitempty"`
 	Children        []string // the sorted names of the alarms above; set by Service.Resolve

@@ -155,8 +155,8 @@ func (a *Alarm) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	return alarms.Put(tx, a.Name, a)
 }
 
-// Each calls f with the selected alarms of an account, sorted by name, until f returns false. v is a view of the
-// control shard.
+// Each calls f with the selected alarms of an account, sorted by name, until f returns false. v is a control shard
+// view.
 func Each(v kv.View, account string, selected table.Range, f func(*Alarm) bool) error {
 	for row, err := range alarms.List(v, account, selected) {
 		if err != nil || !f(row.Record) {
@@ -166,7 +166,7 @@ func Each(v kv.View, account string, selected table.Range, f func(*Alarm) bool) 
 	return nil
 }
 
-// ByAction returns the names of an account's alarms by the ARNs of their actions. v is a view of the control shard.
+// ByAction returns the names of an account's alarms by the ARNs of their actions. v is a control shard view.
 func ByAction(v kv.View, account string) (map[string][]string, error) {
 	names := map[string][]string{}
 	return names, Each(v, account, table.Range{}, func(a *Alarm) bool {

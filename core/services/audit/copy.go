@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Cluster reaches the nodes that hold copies of each other's audit. *cluster.Node implements it.
+// Cluster gives access to the nodes that hold copies of each other's audit logs. *cluster.Node implements it.
 type Cluster interface {
 	// ID returns the id of this node.
 	ID() string

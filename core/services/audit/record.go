@@ -115,7 +115,7 @@ type Identity struct {
 	Session     any    `json:"sessionContext,omitempty"`
 }
 
-// Resource is something that a call was about.
+// Resource is a resource that a call accessed.
 type Resource struct {
 	Type string `json:"type"` // "AWS::KMS::Key"
 	ARN  string `json:"ARN"`

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// Nodes reaches the logs of the other nodes of a cluster.
+// Nodes gives access to the logs of the other nodes of a cluster.
 type Nodes interface {
 	// ServeAudit registers serve as the handler for other nodes' requests.
 	ServeAudit(serve func(ctx context.Context, request []byte) ([]byte, error))

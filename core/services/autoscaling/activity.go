@@ -45,7 +45,7 @@ func (e *edit) because(format string, args ...any) string {
 	return "At " + e.now.Format(time.RFC3339) + " " + fmt.Sprintf(format, args...) + "."
 }
 
-// startActivity begins an activity for a member, and cancels the member's unfinished activity.
+// startActivity starts an activity for a member, and cancels the member's unfinished activity.
 func (e *edit) startActivity(m *Member, description, cause string) {
 	e.report(m, cancelled, "Another activity has begun for the instance.")
 	e.Activities++

@@ -30,7 +30,7 @@ type LaunchConfiguration struct {
 	SecurityGroups []string          // IDs, or names in the default VPC
 	PublicAddress  *bool
 	UserData       string          `json:"-"` // in base64
-	Sealed         []byte          // UserData; the context is the key of the row
+	Sealed         []byte          // UserData; the context is the row key
 	Description    json.RawMessage // for the front end; without user data
 }
 

@@ -160,7 +160,8 @@ func (e *edit) track(p *Policy, value float64, high bool, others *proposals, wha
 // proposalLife is longer than the time between two actions of an alarm.
 const proposalLife = 90 * time.Second
 
-// proposals remembers to which capacity policies would scale in. A new coordinator learns that from the next actions.
+// proposals caches the scale-in capacity that each policy proposes. A new coordinator learns that from the next
+// actions.
 type proposals struct {
 	mu       sync.Mutex
 	byPolicy map[string]proposal

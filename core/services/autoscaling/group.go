@@ -36,7 +36,7 @@ type Group struct {
 	Pool           *WarmPool    `json:",omitempty"`
 
 	Tags      []Tag                // sorted by key
-	Suspended map[string]time.Time // since when, by process
+	Suspended map[string]time.Time // suspension time, by process name
 	Metrics   []string             // the enabled subset of MetricNames
 	Balancers []Attachment
 	Hooks     []Hook
@@ -97,7 +97,7 @@ type Launcher struct {
 	Mixed       *Mixed `json:",omitempty"`
 }
 
-// Subnet is a place where a group launches.
+// Subnet is a subnet in which a group launches instances.
 type Subnet struct {
 	ID   string // empty for the subnet of the launch template, or else the zone's default subnet
 	Zone string
@@ -106,7 +106,7 @@ type Subnet struct {
 // Tag is a tag of a group.
 type Tag struct {
 	tags.Tag
-	Propagate bool // to the instances that the group launches
+	Propagate bool // copy it to the instances that the group launches
 }
 
 // State is the lifecycle state of a member.

@@ -117,7 +117,7 @@ func (s *Service) CompleteAction(ctx context.Context, ref Ref, a Action, result 
 	})
 }
 
-// Heartbeat extends a member's wait for a hook.
+// Heartbeat extends the timeout of a pending lifecycle action.
 func (s *Service) Heartbeat(ctx context.Context, ref Ref, a Action) error {
 	return s.changeAction(ctx, ref, a, func(e *edit, m *Member) {
 		h := find(e.Hooks, a.Hook)

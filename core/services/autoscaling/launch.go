@@ -200,7 +200,8 @@ func (s *Service) trySubnets(ctx context.Context, g *Group, want growth) (failur
 	return failure
 }
 
-// launchUpTo launches at most n instances. It halves their number, because a quota refuses a launch as a whole.
+// launchUpTo launches at most n instances. On a quota error it halves their number, because a quota refuses a launch as
+// a whole.
 func (s *Service) launchUpTo(ctx context.Context, r launch.Request, n int) (err error) {
 	for n = min(n, maxLaunch); n > 0; n /= 2 {
 		r.Parameters["MaxCount"] = strconv.Itoa(n)

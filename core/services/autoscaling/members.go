@@ -28,7 +28,7 @@ func (e *edit) add(i *records.Instance, description, cause string) *Member {
 
 func (e *edit) enter(m *Member, s State) { m.State, m.Since, m.Waits = s, e.now, nil }
 
-// move begins an activity that changes the state of a member.
+// move starts an activity that changes the state of a member.
 func (e *edit) move(m *Member, s State, description, cause string) {
 	e.enter(m, s)
 	e.startActivity(m, description, cause)

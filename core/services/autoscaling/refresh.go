@@ -81,7 +81,7 @@ func (g *Group) launcher() *Launcher {
 	return &g.Launcher
 }
 
-// StartRefresh begins to replace the members of a group, and returns the ID of the refresh. If desired is not zero, the
+// StartRefresh starts to replace the members of a group, and returns the ID of the refresh. If desired is not zero, the
 // new members are launched from that source, which the caller must be allowed to launch.
 func (s *Service) StartRefresh(
 	ctx context.Context, caller ec2policy.Caller, ref Ref, desired Launcher, p Preferences,

@@ -12,7 +12,7 @@ const reservationsOnly, reservationsFirst = "capacity-reservations-only", "capac
 // Reservations describes which capacity reservations the On-Demand Instances of a group use.
 type Reservations struct {
 	Preference string   // none, reservationsOnly, reservationsFirst; anything else leaves the choice to the template
-	IDs        []string `json:",omitempty"` // without any, all open reservations
+	IDs        []string `json:",omitempty"` // empty means all open reservations
 }
 
 func (r Reservations) check() error {

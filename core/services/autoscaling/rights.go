@@ -60,7 +60,7 @@ func (s *Service) setRole(ctx context.Context, e *edit, caller ec2policy.Caller,
 	return asInvalid("ServiceLinkedRoleARN is not valid. ", err)
 }
 
-// newLauncher completes a launcher, if the caller may launch all its choices.
+// newLauncher builds a launcher, if the caller may launch all its choices.
 func (s *Service) newLauncher(ctx context.Context, e *edit, caller ec2policy.Caller, l Launcher) (Launcher, error) {
 	l.Author = caller.Author()
 	if l.Configuration != "" {

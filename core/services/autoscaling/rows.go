@@ -38,8 +38,8 @@ var (
 				opt.Map(g.Tags, func(t Tag) tags.Tag { return t.Tag }))
 		},
 	}
-	memberTable   = table.Table[Member]{Prefix: "scale.m", NoAuthority: true} // by group, colon and instance
-	activityTable = table.Table[Activity]{                                    // by GROUP:NUMBER, newest first
+	memberTable   = table.Table[Member]{Prefix: "scale.m", NoAuthority: true} // keyed by group, colon and instance
+	activityTable = table.Table[Activity]{                                    // keyed by GROUP:NUMBER, newest first
 		Prefix: "scale.a", NoAuthority: true,
 	}
 	configurationTable = table.Table[LaunchConfiguration]{

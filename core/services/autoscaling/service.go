@@ -69,7 +69,7 @@ func NewService(cfg Config) *Service {
 	return s
 }
 
-// ARN returns the ARN of a resource of a kind such as "autoScalingGroup". An empty id means a future resource.
+// ARN returns the ARN of a resource of a kind such as "autoScalingGroup". An empty id stands for a future resource.
 func (s *Service) ARN(account, kind, id, path string) string {
 	return arn.Format("autoscaling", s.cfg.Region, account, kind+":"+cmp.Or(id, "*")+":"+path)
 }
@@ -474,7 +474,7 @@ func (p Policy) name() string     { return p.Name }
 func (a Schedule) name() string   { return a.Name }
 func (a Attachment) name() string { return a.Name }
 
-// find returns the item with a name, or nil.
+// find returns the item with the given name, or nil.
 func find[T named](list []T, name string) *T {
 	if n := slices.IndexFunc(list, func(item T) bool { return item.name() == name }); n >= 0 {
 		return &list[n]

@@ -48,7 +48,7 @@ func (tx *Tx) ARN(parts ...string) string {
 	return arn.Format(service, tx.cfg.Region, tx.account, strings.Join(parts, "/"))
 }
 
-// BalancerARN returns the ARN of the load balancer with an ID.
+// BalancerARN returns the ARN of the load balancer with the given ID.
 func (tx *Tx) BalancerARN(id string) string {
 	if isClassic(id) {
 		id = nameIn(id)

@@ -33,7 +33,7 @@ func (t Type) Prefix() string {
 	return string(t[:3]) + "/"
 }
 
-// balancer returns the load balancer with an ID, or nil.
+// balancer returns the load balancer with the given ID, or nil.
 func (tx *Tx) balancer(id string) (*Balancer, error) {
 	b, err := load(tx, &balancerTable, tx.balancers, rowName(id))
 	if b == nil || !matches(id, b.ID) {
@@ -163,7 +163,7 @@ func (tx *Tx) State(b *Balancer) (code, reason string) {
 // DNSName returns the DNS name of a load balancer. A new load balancer has a name only after the commit.
 func (tx *Tx) DNSName(b *Balancer) string { return tx.nets.DNSName(b.ID) }
 
-// hostsOf returns the hosts that are to serve a load balancer.
+// hostsOf returns the hosts that should serve a load balancer.
 func (tx *Tx) hostsOf(id string) []string { return tx.nets.Frontend(id).Hosts() }
 
 // planBalancer validates a load balancer change and updates the resources that it uses. old or b may be nil.

@@ -81,7 +81,7 @@ func (tx *Tx) ImportedARN(id string) string {
 	return arn.Format("acm", tx.cfg.Region, tx.account, "certificate/"+id)
 }
 
-// Certificate returns the imported certificate with an ARN. If there is none, the reason is CertificateNotFound.
+// Certificate returns the imported certificate with the given ARN. If there is none, the reason is CertificateNotFound.
 func (tx *Tx) Certificate(arn string) (c *Certificate, err error) {
 	if id, ok := strings.CutPrefix(arn, tx.ImportedARN("")); ok && uuid.Validate(id) == nil {
 		c, err = certificateTable.Load(tx.tables(), id)

@@ -9,7 +9,7 @@ import (
 
 const groupPrefix = "targetgroup/"
 
-// group returns the target group with an ID, or nil.
+// group returns the target group with the given ID, or nil.
 func (tx *Tx) group(id string) (*TargetGroup, error) {
 	g, err := load(tx, &groupTable, tx.groups, rowName(id))
 	if g == nil || !matches(id, g.ID) {
@@ -18,7 +18,7 @@ func (tx *Tx) group(id string) (*TargetGroup, error) {
 	return g, nil
 }
 
-// Group returns the target group with an ID. If there is none, the reason is GroupNotFound.
+// Group returns the target group with the given ID. If there is none, the reason is GroupNotFound.
 func (tx *Tx) Group(id string) (*TargetGroup, error) {
 	g, err := tx.group(id)
 	if g == nil && err == nil {

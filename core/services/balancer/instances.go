@@ -47,7 +47,7 @@ func (s *Service) RegisterInstances(ctx context.Context, account, ref string, in
 	}))
 }
 
-// DeregisterInstances begins the draining of instances on the port of a group. It is idempotent.
+// DeregisterInstances starts the draining of instances on the port of a group. It is idempotent.
 func (s *Service) DeregisterInstances(ctx context.Context, account, ref string, instances []string) error {
 	return s.Update(ctx, account, onGroup(ref, func(tx *Tx, g *TargetGroup) error {
 		var targets []TargetID

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ObservedRowPrefix is the prefix of the keys of the rows with the results of health checks. A group has one such row,
-// which one host of its load balancer writes when a result changes.
+// ObservedRowPrefix is the prefix of the row keys with the results of health checks. A group has one such row, which
+// one host of its load balancer writes when a result changes.
 const ObservedRowPrefix = "elb.h"
 
 // ObservedRow returns the key of the row with the results of a group's health checks.

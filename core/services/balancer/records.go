@@ -74,7 +74,7 @@ func (b *Balancer) Dimension() string {
 }
 
 // TargetGroups returns the sorted IDs of the groups that the load balancer forwards to. A classic load balancer always
-// has one group, whose ID belongs to the load balancer.
+// has one group, whose ID is that of the load balancer.
 func (b *Balancer) TargetGroups() (ids []string) {
 	if b.Type == Classic {
 		return []string{b.ID}
@@ -109,7 +109,7 @@ type Attributes struct {
 	DeletionProtection bool
 	// CrossZone lets each address of the load balancer use the targets of all its zones, instead of those of one zone.
 	CrossZone   bool
-	IdleSeconds int // after which the proxy closes a connection without traffic
+	IdleSeconds int // time after which the proxy closes a connection without traffic
 	AccessLog   AccessLog
 
 	// For HTTP and HTTPS listeners.
@@ -361,7 +361,7 @@ type Target struct {
 	DrainUntil time.Time `json:",omitzero"`
 }
 
-// The states of targets.
+// The target states.
 const (
 	Initial     = "initial"
 	Healthy     = "healthy"

@@ -35,23 +35,23 @@ func defineQuota(name string, byDefault int64, reason errs.Reason) quota.Name {
 const service = "elasticloadbalancing"
 
 var (
-	balancerTable = table.Table[Balancer]{ // by rowName
+	balancerTable = table.Table[Balancer]{ // keyed by rowName
 		Prefix: BalancerRowPrefix, Quota: BalancerQuota, Hosts: true, Service: service,
 		Resources: (*Balancer).resources, Secrets: (*Balancer).secrets,
 		Usage:     table.OnePerRecord[Balancer](balancerHours),
 		Authority: balancerAuthority,
 	}
-	groupTable = table.Table[TargetGroup]{ // by rowName
+	groupTable = table.Table[TargetGroup]{ // keyed by rowName
 		Prefix: GroupRowPrefix, Quota: GroupQuota, Hosts: true, Service: service, NoAuthority: true,
 		Resources: func(g *TargetGroup, found func(string, tags.Set)) { found(g.ID, g.Tags.Sorted()) },
 	}
-	certificateTable = table.Table[Certificate]{ // by ID
+	certificateTable = table.Table[Certificate]{ // keyed by ID
 		Prefix: CertificateRowPrefix, Quota: defineQuota("certificates", 1000, "LimitExceeded"), Service: "acm",
 		Resources:   func(c *Certificate, found func(string, tags.Set)) { found("certificate/"+c.ID, c.Tags.Sorted()) },
 		Secrets:     func(c *Certificate) []*[]byte { return []*[]byte{&c.SealedKey} },
 		NoAuthority: true,
 	}
-	trustTable = table.Table[TrustStore]{ // by name
+	trustTable = table.Table[TrustStore]{ // keyed by name
 		Prefix: TrustStoreRowPrefix, Quota: defineQuota("trust-stores", 20, "TooManyTrustStores"), Hosts: true,
 		Service:   service,
 		Resources: func(s *TrustStore, found func(string, tags.Set)) { found(s.ID, s.Tags.Sorted()) },

@@ -151,7 +151,7 @@ func (tx *Tx) Register(g *TargetGroup, targets []TargetID) (err error) {
 	return checkCount("TooManyTargets", "targets of a group", len(g.Targets), MaxTargets)
 }
 
-// Deregister begins the draining of targets. It ignores well-formed targets that are not registered, or that drain.
+// Deregister starts the draining of targets. It ignores well-formed targets that are not registered, or that drain.
 func (tx *Tx) Deregister(g *TargetGroup, targets []TargetID) (err error) {
 	until := tx.now
 	if !g.SkipDraining && g.Balancer != "" {

@@ -110,7 +110,7 @@ func (s *Service) ReadFile(ctx context.Context, who iam.Principal, f File, missi
 	return io.ReadAll(body)
 }
 
-// trustStore returns the trust store with an ID, or nil.
+// trustStore returns the trust store with the given ID, or nil.
 func (tx *Tx) trustStore(id string) (*TrustStore, error) {
 	s, err := load(tx, &trustTable, tx.trustStores, nameIn(id))
 	if s == nil || !matches(id, s.ID) {

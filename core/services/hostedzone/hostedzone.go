@@ -62,9 +62,9 @@ var (
 	}
 
 	references = table.Table[string]{Prefix: "dns.c", NoAuthority: true}    // the IDs of zones, by Zone.Reference
-	recordSets = table.Table[RecordSet]{Prefix: "dns.r", NoAuthority: true} // by RecordSet.rowName
-	bindings   = table.Table[binding]{Prefix: "dns.b", NoAuthority: true}   // by Zone.bindingName
-	domains    = table.Table[Domain]{Prefix: "dns.d", NoAuthority: true}    // by name, without an account
+	recordSets = table.Table[RecordSet]{Prefix: "dns.r", NoAuthority: true} // keyed by RecordSet.rowName
+	bindings   = table.Table[binding]{Prefix: "dns.b", NoAuthority: true}   // keyed by Zone.bindingName
+	domains    = table.Table[Domain]{Prefix: "dns.d", NoAuthority: true}    // keyed by name, without an account
 )
 
 // Declaration declares the rows of this package.

@@ -79,7 +79,7 @@ func (r *pass) nextCopies() (next map[series]*backup, backlog int, behind bool) 
 	return next, backlog, behind
 }
 
-// sendCopies orders the next copies, and records how far they have come.
+// sendCopies requests the next copies, and records their progress.
 func (r *pass) sendCopies(ctx context.Context) {
 	next, backlog, behind := r.nextCopies()
 	var orders []order

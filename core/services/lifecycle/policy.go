@@ -108,7 +108,7 @@ type Status struct {
 // progress is the state of a schedule.
 type progress struct {
 	Timing  Timing    // the timing from which Next was computed
-	Anchor  time.Time // from which intervals count
+	Anchor  time.Time // the time from which intervals are counted
 	Next    time.Time
 	Run     int64 // the number of the last run
 	Began   time.Time

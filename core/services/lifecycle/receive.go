@@ -47,7 +47,7 @@ type receiver struct {
 	changed bool // a copy has begun or has ended
 }
 
-// receive begins the copies that the paired region asks for, unless they exist, and reports their states.
+// receive starts the copies that the paired region asks for, unless they exist, and reports their states.
 func (s *Service) receive(
 	ctx context.Context, account string, in *copyRequest, _ io.Reader,
 ) (*[]outcome, io.ReadCloser, error) {

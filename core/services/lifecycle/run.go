@@ -143,7 +143,7 @@ func (r *pass) save(ctx context.Context) error {
 	})
 }
 
-// beginRuns begins a run of each schedule that is due. One run makes up for all that were missed.
+// beginRuns starts a run of each schedule that is due. One run makes up for all that were missed.
 func (r *pass) beginRuns() {
 	before := r.status.Schedules
 	r.status.Schedules = map[string]*progress{}
@@ -234,7 +234,7 @@ func (l *label) imageName() string {
 	return fmt.Sprintf("DLM_%s_%s_%s_%d", l.Policy, l.Target, l.Time.UTC().Format("2006.01.02T15.04.05.000"), l.Run)
 }
 
-// create begins a backup.
+// create starts a backup.
 func (r *pass) create(ctx context.Context, s *Schedule, run int64, t *target) error {
 	l := label{r.policy.ID, s.Name, t.id, run, time.Now(), t.volumes}
 	reserved := l.tags(s.Age, r.cfg.Records.Time())

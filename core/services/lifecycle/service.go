@@ -43,7 +43,7 @@ func NewService(cfg Config) *Service {
 	return s
 }
 
-// Run works until ctx is done, on one node of a cluster.
+// Run does the background work until ctx is done, on one node of a cluster.
 func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	type step func(ctx context.Context, account, id string) (again time.Duration, _ error)
 	// A key is an account followed by the id of a policy.
@@ -67,7 +67,7 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 	kv.Coordinate(ctx, s.cfg.Tables.KV, func(term context.Context) { controller.RunTogether(term, runs, expiring) })
 }
 
-// watch returns the source of the keys of the rows with a prefix.
+// watch returns the source of the row keys with the given prefix.
 func (s *Service) watch(prefix string) controller.Source[string] {
 	list := func(ctx context.Context, add func(string)) error {
 		return s.cfg.Tables.View(ctx, func(v kv.View) error {
@@ -151,7 +151,7 @@ func (a *actor) remove(ctx context.Context, parts []*part) error {
 
 // problems collects the failures of one attempt, so that no target holds up the others.
 type problems struct {
-	first    string // for the owner
+	first    string // the first message, shown to the owner
 	count    int
 	operator error // the first failure that the owner cannot have caused, or that is a quota
 }

@@ -29,7 +29,7 @@ type discard struct {
 }
 
 var (
-	discards = table.Table[discard]{Prefix: "logs.d", NoAuthority: true} // by random names
+	discards = table.Table[discard]{Prefix: "logs.d", NoAuthority: true} // keyed by random names
 	expiring = table.Table[struct{}]{                                    // the names of the groups with a retention
 		Prefix: "logs.e", Authority: retentionAuthority,
 	}

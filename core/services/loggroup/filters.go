@@ -24,7 +24,7 @@ const (
 	maxMatchTime, maxPoints = 10 * time.Second, 10_000
 )
 
-var filters = table.Table[Filter]{Prefix: "logs.f", NoAuthority: true} // by group, a colon and name
+var filters = table.Table[Filter]{Prefix: "logs.f", NoAuthority: true} // keyed by group, a colon and name
 
 // Filter is a metric filter.
 type Filter struct {

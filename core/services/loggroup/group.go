@@ -73,7 +73,7 @@ type Group struct {
 	Created     int64
 	Retention   int               `json:",omitempty"` // days
 	Key         string            `json:",omitempty"` // the ARN of the KMS key for new events
-	Protected   bool              `json:",omitempty"` // from deletion
+	Protected   bool              `json:",omitempty"` // deletion protection
 	Filters     int               `json:",omitempty"`
 	Tags        map[string]string `json:",omitempty"`
 }

@@ -99,7 +99,7 @@ func checkName(parameter, text string, limit int) error {
 	return nil
 }
 
-// checkSeries checks the identity of a metric. at precedes the names of parameters in messages.
+// checkSeries checks the identity of a metric. at precedes the parameter names in messages.
 func checkSeries(at, namespace, name string, dimensions []Dimension) error {
 	if err := cmp.Or(checkName("Namespace", namespace, 255), checkName(at+"MetricName", name, 255)); err != nil {
 		return err

@@ -199,7 +199,7 @@ func (e *evaluation) statistic(stat *Stat, label string) (operand, error) {
 	return singleOf(series), e.spend(len(points))
 }
 
-// set drops the results of a division by zero and the like, as AWS does.
+// set stores a datapoint. It drops the results of a division by zero and the like, as AWS does.
 func (s *Series) set(at int64, x float64) {
 	if !math.IsNaN(x) && !math.IsInf(x, 0) {
 		s.Values[at] = x

@@ -145,7 +145,8 @@ func (r *Recorder) closeBlock(slot blockSlot) {
 // A Collector records the metrics of the minute that began at the given time and has just ended.
 type Collector func(ctx context.Context, minute time.Time)
 
-// Collect has Run call a collector after each minute, before the delivery. remove does not wait for a call in progress.
+// Collect registers a collector that Run calls after each minute, before the delivery. remove does not wait for a call
+// in progress.
 func (r *Recorder) Collect(c Collector) (remove func()) {
 	if r == nil {
 		return func() {}

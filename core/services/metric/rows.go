@@ -120,7 +120,7 @@ func get(v kv.View, key []byte) (kv.Value, error) {
 	return value, err
 }
 
-// appendFloat reverses the bytes as encoding/gob does, which makes small integers short.
+// appendFloat encodes a float. It reverses the bytes as encoding/gob does, which makes small integers short.
 func appendFloat(data []byte, x float64) []byte {
 	return binary.AppendUvarint(data, bits.ReverseBytes64(math.Float64bits(x)))
 }

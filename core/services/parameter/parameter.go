@@ -32,13 +32,13 @@ import (
 const MaxVersions = 100
 
 var (
-	parameters = table.Table[Parameter]{ // by path
+	parameters = table.Table[Parameter]{ // keyed by path
 		Prefix: "param.p", NoAuthority: true,
 		Quota:     quota.Define(quota.Spec{Name: "parameters", Default: 10_000, Reason: "ParameterLimitExceeded"}),
 		Service:   "ssm",
 		Resources: func(p *Parameter, found func(string, tags.Set)) { found(resource(p.Name), tags.FromMap(p.Tags)) },
 	}
-	versions = table.Table[Version]{ // by versionName
+	versions = table.Table[Version]{ // keyed by versionName
 		Prefix: "param.v", NoAuthority: true,
 		Secrets: func(v *Version) []*[]byte { return []*[]byte{&v.Sealed} },
 	}

@@ -22,7 +22,7 @@ import (
 // DefaultKey is the KMS key of a SecureString whose request names none.
 const DefaultKey = "alias/aws/ssm"
 
-// Service writes and reads the values of parameters. It has no state of its own, and is safe for concurrent use.
+// Service writes and reads the parameter values. It has no state of its own, and is safe for concurrent use.
 type Service struct {
 	Region string
 	Tables table.Store
@@ -35,8 +35,8 @@ func (s *Service) ARN(account, name string) string {
 	return arn.Format("ssm", s.Region, account, resource(name))
 }
 
-// Split divides how a request refers to a version into the name of the parameter and a selector, which may be empty.
-// The name may be given as its ARN.
+// Split splits a parameter reference into the name of the parameter and a selector, which may be empty. The name may be
+// given as its ARN.
 func (s *Service) Split(account, ref string) (name, selector string) {
 	if rest, ok := strings.CutPrefix(ref, s.ARN(account, "")); ok {
 		ref = "/" + rest
@@ -45,7 +45,8 @@ func (s *Service) Split(account, ref string) (name, selector string) {
 	return name, selector
 }
 
-// Permission returns the request to IAM for an action on the parameter with a name. p is nil if it does not exist.
+// Permission returns the request to IAM for an action on the parameter with the given name. p is nil if it does not
+// exist.
 func (s *Service) Permission(account, action, name string, p *Parameter, keys tags.Conditions) iam.Request {
 	q := iam.Request{Action: action, Resource: s.ARN(account, name), Context: maps.Collect(maps.All(keys))}
 	tags.AddResource(q.Context, tags.FromMap(opt.Value(p).Tags), "ssm")

@@ -127,7 +127,7 @@ func (p *Policy) Edit(label string, g *Grant) (bool, error) {
 		return true, nil
 	}
 	document["Statement"] = statements
-	text, _ := json.Marshal(document) // it was decoded from JSON
+	text, _ := json.Marshal(document) // cannot fail: it was decoded from JSON
 	_, err := parsePolicy(string(text))
 	if err == nil {
 		p.Text = string(text)

@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/queue/spool"
 )
 
-// The names of attributes.
+// The attribute names.
 const (
 	WaitTime = "ReceiveMessageWaitTimeSeconds"
 
@@ -40,7 +40,7 @@ const (
 // MaxMessage is the most bytes that a message or a batch can have.
 const MaxMessage = 1 << 20
 
-// setting describes an attribute that can be set: a number within bounds, one of the given values, or else a text.
+// setting describes an attribute that can be set: a number within bounds, one of some values, or else a text.
 type setting struct {
 	byDefault   string
 	least, most int

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Schedule begins the recovery window of a secret, and returns its end. A window that has begun is left unchanged.
+// Schedule starts the recovery window of a secret, and returns its end. A window that has begun is left unchanged.
 func (svc *Service) Schedule(tx table.Tx, s *Secret, days int64) (time.Time, error) {
 	if end, err := deletions.Load(tx, s.Name); end != nil || err != nil {
 		return opt.Value(end), err

@@ -44,14 +44,14 @@ func Refuse(reason errs.Reason, format string, args ...any) error {
 }
 
 var (
-	secrets = table.Table[Secret]{ // by name
+	secrets = table.Table[Secret]{ // keyed by name
 		Prefix: "secret.s", Authority: secretAuthority,
 		Quota:     quota.Define(quota.Spec{Name: "secrets", Default: 10_000, Reason: limitExceeded}),
 		Service:   "secretsmanager",
 		Resources: func(s *Secret, found func(string, tags.Set)) { found(s.resource(), tags.FromMap(s.Tags)) },
 		Usage:     (*Secret).usage,
 	}
-	values = table.Table[[]byte]{ // by Secret.valueName
+	values = table.Table[[]byte]{ // keyed by Secret.valueName
 		Prefix: "secret.v", NoAuthority: true,
 		Secrets: func(sealed *[]byte) []*[]byte { return []*[]byte{sealed} },
 	}
@@ -76,7 +76,7 @@ type Secret struct {
 	Accessed         time.Time         `json:",omitzero"`  // a day
 	Deleted          time.Time         `json:",omitzero"`  // when the deletion was scheduled
 	Versions         []Version         `json:",omitempty"` // the oldest first
-	Stages           map[string]string // the IDs of versions
+	Stages           map[string]string // the version IDs
 	Tags             map[string]string // nil if it has never had any
 	Policy           string            `json:",omitempty"`
 	Named            map[string]string `json:",omitempty"` // see iam.Service.Named

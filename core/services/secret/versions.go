@@ -38,7 +38,7 @@ type Version struct {
 // valueName returns a version's row name. The separator is a colon, which names cannot contain.
 func (s *Secret) valueName(id string) string { return s.Name + ":" + id }
 
-// Version returns the version with an ID, or nil.
+// Version returns the version with the given ID, or nil.
 func (s *Secret) Version(id string) *Version {
 	if i := slices.IndexFunc(s.Versions, func(v Version) bool { return v.ID == id }); i >= 0 {
 		return &s.Versions[i]
@@ -169,7 +169,8 @@ func (svc *Service) Put(ctx context.Context, tx table.Tx, who iam.Principal, s *
 func (svc *Service) Read(ctx context.Context, tx table.Tx, who iam.Principal, s *Secret, v *Version) ([]byte, error) {
 	plain, err := svc.decrypt(ctx, tx, who, s, v)
 	if today := now().Truncate(24 * time.Hour); err == nil && today.After(v.Accessed) {
-		// The note has a commit of its own, which may fail: secrets must be readable while the metadata store is full.
+		// The access date is written in a separate commit, which may fail: secrets must be readable while the metadata
+		// store is full.
 		_ = svc.Tables.Update(ctx, s.Account, func(tx table.Tx) error {
 			s, err := secrets.Load(tx, s.Name)
 			if s == nil || s.Version(v.ID) == nil || !today.After(s.Version(v.ID).Accessed) {

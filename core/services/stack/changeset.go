@@ -69,7 +69,7 @@ func (cs *ChangeSet) ExecutionStatus(st *Stack) string {
 	return "EXECUTE_FAILED"
 }
 
-// ChangeSet returns the change set with an ARN if st is nil, or else that of the stack with a name, or nil.
+// ChangeSet returns the change set with an ARN if st is nil, or else that of the stack with the given name, or nil.
 func (s *Service) ChangeSet(ctx context.Context, account string, st *Stack, name string) (*ChangeSet, error) {
 	id := idIn(name)
 	if st != nil {
@@ -231,7 +231,7 @@ func (s *Service) checkUnmanaged(ctx context.Context, st *Stack, v *Version) (ta
 	return cmp.Or(err, taken)
 }
 
-// Execute begins the operation of a change set.
+// Execute starts the operation of a change set.
 func (s *Service) Execute(ctx context.Context, known *Stack, cs *ChangeSet, op Operation) error {
 	op.ChangeSet, op.Role, op.OnFailure = cs.ARN, cs.Role, cmp.Or(cs.OnFailure, op.OnFailure)
 	return s.change(ctx, known, func(tx table.Tx, st *Stack) error {

@@ -174,7 +174,8 @@ func (c *comparison) covers(at string, expected, actual any, record bool) bool {
 	return same
 }
 
-// sameScalar allows for the spellings of numbers and booleans, and for a false that a service omits.
+// sameScalar compares two scalars. It tolerates different spellings of numbers and booleans, and a false value that a
+// service omits.
 func sameScalar(expected, actual string) bool {
 	if strings.Contains(expected, ".") {
 		if n, err := strconv.ParseFloat(expected, 64); err == nil && strconv.FormatFloat(n, 'f', -1, 64) == actual {

@@ -70,7 +70,7 @@ func (st *Stack) addEvent(tx table.Tx, e Event) error {
 	return err
 }
 
-// setStatus begins a new phase. The caller must put the stack.
+// setStatus starts a new phase. The caller must put the stack.
 func (st *Stack) setStatus(tx table.Tx, status, reason string) error {
 	st.Status, st.Reason, st.Abandoned = status, clipReason(reason), 0
 	st.Phase++

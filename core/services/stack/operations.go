@@ -116,7 +116,7 @@ func (st *Stack) checkUnchanged(known *Stack) error {
 	return cmp.Or(st.CheckUpdatable(), template.Invalid("Stack:%s was updated by another request.", st.ARN))
 }
 
-// Update begins an update. who is the [Service.Actor]. A stack policy that is not empty replaces the stack's. An update
+// Update starts an update. who is the [Service.Actor]. A stack policy that is not empty replaces the stack's. An update
 // that changes nothing is refused, unless op.Held is set.
 func (s *Service) Update(
 	ctx context.Context, who iam.Principal, known *Stack, v *Version, op Operation, stackPolicy string,
@@ -145,7 +145,7 @@ func (s *Service) Update(
 	})
 }
 
-// Delete begins to delete a stack. As in AWS, an export that is in use cancels the deletion without an error.
+// Delete starts to delete a stack. As in AWS, an export that is in use cancels the deletion without an error.
 func (s *Service) Delete(ctx context.Context, known *Stack, op Operation) error {
 	return s.change(ctx, known, func(tx table.Tx, st *Stack) error {
 		root, err := stacks.Load(tx, idIn(st.Root))

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Statuses of stacks. Resources have those without ROLLBACK, CLEANUP or REVIEW.
+// Stack statuses. Resources have those without ROLLBACK, CLEANUP or REVIEW.
 const (
 	ReviewInProgress         = "REVIEW_IN_PROGRESS"
 	CreateInProgress         = "CREATE_IN_PROGRESS"
@@ -54,7 +54,7 @@ type Stack struct {
 	Created, Updated, Deleted, LastEvent time.Time `json:",omitzero"`
 
 	Role         string `json:",omitempty"`
-	Protected    bool   `json:",omitempty"` // from termination
+	Protected    bool   `json:",omitempty"` // termination protection
 	Policy       string `json:",omitempty"`
 	Parent, Root string `json:",omitempty"` // ARNs, of a nested stack
 	Depth        int    `json:",omitempty"` // how many ancestors the stack has

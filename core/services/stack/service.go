@@ -69,7 +69,7 @@ func (s *Service) Find(ctx context.Context, account, name string) (*Stack, error
 	})
 }
 
-// Get returns the stack with an ID, or nil.
+// Get returns the stack with the given ID, or nil.
 func (s *Service) Get(ctx context.Context, account, id string) (*Stack, error) {
 	return read(ctx, s, func(v kv.View) (*Stack, error) { return stacks.Get(v, account, id) })
 }

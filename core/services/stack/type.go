@@ -106,8 +106,9 @@ type Spec struct {
 	Metadata, CreationPolicy, UpdatePolicy any               `json:",omitempty"`
 	DeletionPolicy, UpdateReplacePolicy    string            `json:",omitempty"`
 	Tags                                   map[string]string `json:",omitempty"` // tags of the stack
-	DependsOn                              []string          `json:",omitempty"` // also by functions
-	Imports                                []string          `json:",omitempty"` // names of exports
+	// includes implicit dependencies from intrinsic functions
+	DependsOn []string `json:",omitempty"`
+	Imports   []string `json:",omitempty"` // names of exports
 }
 
 // Shown returns the properties without secrets.

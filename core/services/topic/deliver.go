@@ -98,7 +98,7 @@ type delivery struct {
 	policy subscriptionPolicy
 }
 
-// run receives some messages, attempts them, and deletes or postpones each.
+// run receives some messages, tries to deliver them, and deletes or postpones each.
 func (d *delivery) run(ctx context.Context) (*spool.Response, error) {
 	most, perSecond := 10, opt.Or(d.policy.Throttle, throttlePolicy{math.MaxInt}).Rate
 	if d.to.isMail() {
@@ -137,7 +137,8 @@ func (d *delivery) run(ctx context.Context) (*spool.Response, error) {
 	})
 }
 
-// settleAll attempts messages at once, except that those of a FIFO group go in order, up to the first that must wait.
+// settleAll tries to deliver messages concurrently, except that those of a FIFO group go in order, up to the first that
+// must wait.
 func (d *delivery) settleAll(ctx context.Context, messages []spool.Message) []spool.Change {
 	ctx, cancel := context.WithTimeout(ctx, lease-10*time.Second)
 	defer cancel()
@@ -163,7 +164,7 @@ func (d *delivery) settleAll(ctx context.Context, messages []spool.Message) []sp
 	return changes
 }
 
-// settle attempts a message, and says whether it is done or when it is due again.
+// settle tries to deliver a message, and reports whether it is done or when it is due again.
 func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Duration, done bool) {
 	n, err := d.render(ctx, m)
 	d.Metrics.NoteRound("topic-messages", err)

@@ -33,7 +33,7 @@ type failure struct {
 // failureLog keeps each subscription's last delivery failure on this node. It is only in memory, so that a failing
 // endpoint causes no writes to the control shard.
 type failureLog struct {
-	last     *lru.Cache[string, failure] // by subscription ARN
+	last     *lru.Cache[string, failure] // keyed by subscription ARN
 	warnings *rate.Limiter               // tenants must not be able to flood the server's log
 }
 

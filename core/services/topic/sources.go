@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/queue"
 )
 
-// Sources routes notifications from buckets, alarms and Auto Scaling groups to the topic or the queue with an ARN. It
-// implements notify.Publisher, and passes an ARN that names neither to the operator's targets.
+// Sources routes notifications from buckets, alarms and Auto Scaling groups to the topic or the queue with the given
+// ARN. It implements notify.Publisher, and passes an ARN that names neither to the operator's targets.
 type Sources struct {
 	Topics   *Service
 	Operator notify.Publisher

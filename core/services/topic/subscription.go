@@ -225,7 +225,7 @@ func (s *Service) makeWay(tx table.Tx, t *Topic, sub *Subscription, endpoint str
 	return nil, err
 }
 
-// Confirm confirms the subscription with a token. t may be nil.
+// Confirm confirms the subscription with the given token. t may be nil.
 func (s *Service) Confirm(tx table.Tx, t *Topic, token string, authenticate bool) (*Subscription, error) {
 	id, err := uuid.Parse(token[min(tokenLength, len(token)):]) // see AskToConfirm
 	if err != nil {

@@ -108,7 +108,7 @@ type Service struct {
 	cipher     queue.Cipher
 	tally      *metric.Tally
 	clients    map[string]*http.Client
-	deliveries *controller.Controller[string] // by the ARN of a subscription or a topic
+	deliveries *controller.Controller[string] // keyed by the ARN of a subscription or a topic
 	mailRates  sync.Map                       // account -> *rate.Limiter
 	external   sync.Map                       // account -> *semaphore.Weighted; see externalMemory
 	failures   failureLog

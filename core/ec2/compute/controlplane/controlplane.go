@@ -66,14 +66,14 @@ type Config struct {
 	Scratch   diskspace.Disk // its Dir is for temporary files
 
 	Logger      *slog.Logger        // nil discards the log
-	Pauses      *controller.Pauses  // the accounts whose background work rests; may be nil
+	Pauses      *controller.Pauses  // the accounts whose background work is paused; may be nil
 	Controllers *controller.Metrics // nil disables metrics
 }
 
 // Services are the parts of the control plane of EC2. Close them before their store.
 type Services struct {
 	Records    *records.Store
-	Instances  *compute.Service // and volumes and placement groups
+	Instances  *compute.Service // also manages volumes and placement groups
 	Snapshots  *snapshot.Service
 	Images     *image.Service
 	RecycleBin *recyclebin.Service

@@ -63,7 +63,7 @@ func addressesOf(h *records.Host) (k knownHost) {
 	return k
 }
 
-// Addresses returns the addresses of hosts. The result is the same pointer until they change.
+// Addresses returns the host addresses. The result is the same pointer until they change.
 func (l *Locations) Addresses() *HostAddresses {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -17,8 +17,8 @@ import (
 // hostTick is how often the coordinator checks the hosts, and idleTick is the interval while no host has a lease.
 const hostTick, idleTick = 500 * time.Millisecond, 5 * time.Second
 
-// RenewLease promises that no instance is taken from a host for length, counted from the call. Unless shorten is set, a
-// longer length of the last renewal is kept.
+// RenewLease extends a host's lease, so that none of its instances is reassigned for length, counted from the call.
+// Unless shorten is set, a longer length of the last renewal is kept.
 func (s *Service) RenewLease(ctx context.Context, host string, length time.Duration, shorten bool) error {
 	next := records.HostLease{Millis: length.Milliseconds()}
 	if !shorten {

@@ -48,7 +48,7 @@ type watchedHost struct {
 	lease         records.HostLease
 	revision      kv.Index      // revision of the lease
 	renewed       bool          // since the last tick
-	silent        time.Duration // since the first tick after the last renewal
+	silent        time.Duration // time since the first tick after the last renewal
 	lost, removed bool
 
 	record         *records.Host // nil until the row has been read

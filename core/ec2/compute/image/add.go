@@ -298,8 +298,8 @@ func (s *Service) storeObject(ctx context.Context, u *unpacked, part, path strin
 	return b, err
 }
 
-// announceObject enters an object into the record of a pending image before the object is stored. That charges its
-// size to the account, and has the object deleted with the image whatever becomes of the import.
+// announceObject adds an object to the record of a pending image before the object is stored. That charges its size to
+// the account, and ensures that the object is deleted with the image even if the import fails.
 func (s *Service) announceObject(ctx context.Context, id, part string, object records.Blob) error {
 	return s.store.Update(ctx, "compute.announceObject", func(v kv.View, b *kv.Batch) error {
 		img, rev, err := records.GetImage(v, id)

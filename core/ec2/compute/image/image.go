@@ -234,7 +234,7 @@ const (
 	maxImageName = 128
 )
 
-// checkImageName applies EC2's rules for names of images.
+// checkImageName applies EC2's rules for image names.
 func checkImageName(name string) error {
 	const others = "()[] ./-'@_"
 	ok := len(name) >= minImageName && len(name) <= maxImageName && utf8.ValidString(name)

@@ -113,7 +113,7 @@ func (o *offer) valid() bool {
 	return true
 }
 
-// sourceOf returns the offered image as the source of the copy with an id.
+// sourceOf returns the offered image as the source of the copy with the given id.
 func (s *Service) sourceOf(tx *records.Tx, o *offer, id string) (_ *records.Image, err error) {
 	from := &records.Image{
 		Architecture: o.Architecture, RootName: o.RootName, BootMode: o.BootMode, IMDS: o.IMDS, ENA: o.ENA,

@@ -50,7 +50,7 @@ type Service struct {
 	log       *slog.Logger
 
 	nextAccount atomic.Value // a string: DeleteUnused continues with the accounts from this id on
-	lastUnused  sync.Map     // by account, the image ID after which an unfinished scan resumes
+	lastUnused  sync.Map     // keyed by account, the image ID after which an unfinished scan resumes
 }
 
 // New returns a Service.

@@ -186,7 +186,7 @@ func (t *Import) End(status, message string, now time.Time) {
 	}
 }
 
-// ImportedSnapshot returns the snapshot that stands for the disk of an imported image, or nil for other images. It has
+// ImportedSnapshot returns the snapshot that represents the disk of an imported image, or nil for other images. It has
 // no row and no chunks, and goes with its image. Like every snapshot, it is shared separately from the image.
 func (img *Image) ImportedSnapshot() *Snapshot {
 	if len(img.Disks) > 0 || !img.IsMachine() || img.Recycled ||

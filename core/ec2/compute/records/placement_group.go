@@ -28,7 +28,7 @@ func (g *PlacementGroup) Neighbors(partition int) (near, avoid []string) {
 	return near, avoid
 }
 
-// Group returns the placement group with an id. Finish writes the group, with the changes made to it.
+// Group returns the placement group with the given id. Finish writes the group, with the changes made to it.
 func (tx *Tx) Group(id string) (*GroupInTx, error) {
 	if n := slices.IndexFunc(tx.groups, func(g *GroupInTx) bool { return g.ID == id }); n >= 0 {
 		return tx.groups[n], nil

@@ -201,7 +201,7 @@ type Profile struct {
 	Association string `msg:"s"`
 }
 
-// MetadataOptions say how the instance may use the metadata service.
+// MetadataOptions specify how the instance may use the metadata service.
 type MetadataOptions struct {
 	Tokens   string `msg:"t"` // optional or required
 	HopLimit int    `msg:"h"`
@@ -261,7 +261,7 @@ type Image struct {
 	FastLaunch *FastLaunch `msg:"fl,omitempty"`
 }
 
-// FastLaunch says for which VM configurations hosts keep an image warm.
+// FastLaunch specifies for which VM configurations hosts keep an image warm.
 type FastLaunch struct {
 	Type        string `msg:"t"`
 	VCPUs       int    `msg:"v"`

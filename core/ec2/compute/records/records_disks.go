@@ -160,12 +160,12 @@ type Snapshot struct {
 	Written int64  `msg:"wr,omitempty"` // time of the last block, to the minute; 0 until blocks are taken
 }
 
-// RemoteSource says from where in the paired region a copy has its content.
+// RemoteSource identifies a copy's source in the paired region.
 type RemoteSource struct {
 	Region   string `msg:"r"`
 	Claim    string `msg:"c,omitempty"` // a snapshot.Claim in JSON, while the copy is pending
 	Disk     Blob   `msg:"d"`           // the size and the hash of the source, if that is the disk of an imported image
-	LockDays int    `msg:"l,omitempty"` // for how long the copy is locked from its completion on
+	LockDays int    `msg:"l,omitempty"` // days for which the copy is locked after it completes
 }
 
 // FastRestore asks the host of a zone to cache a snapshot, as the backing file of new volumes.
@@ -174,7 +174,7 @@ type FastRestore struct {
 	Zone        string  `msg:"az"`
 	Host        string  `msg:"ho"`
 	RequestedAt int64   `msg:"cr"`
-	Enabled     int64   `msg:"en,omitempty"` // since when the host has the copy
+	Enabled     int64   `msg:"en,omitempty"` // when the host finished caching the snapshot
 }
 
 // Lock keeps a snapshot from being deleted.
@@ -189,8 +189,8 @@ type Lock struct {
 
 // Tier indicates whether a snapshot is archived.
 type Tier struct {
-	Archived int64 `msg:"a,omitempty"` // since when
-	Restored int64 `msg:"r,omitempty"` // until when it can be used nevertheless
+	Archived int64 `msg:"a,omitempty"` // when it was archived
+	Restored int64 `msg:"r,omitempty"` // when its temporary restore expires
 	Changed  int64 `msg:"c,omitempty"`
 }
 

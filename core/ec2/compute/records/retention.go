@@ -78,7 +78,7 @@ func (r *Rule) Lock(days int, now kv.Time) error {
 	return nil
 }
 
-// Unlock begins the delay after which a locked rule is unlocked.
+// Unlock starts the delay after which a locked rule is unlocked.
 func (r *Rule) Unlock(now kv.Time) error {
 	if r.LockState(now) != RuleLocked {
 		return errs.New(errs.Conflict, RuleConflict, "The rule %s is not locked.", r.ID)

@@ -46,7 +46,7 @@ func (p *Snapshot) Content() *Content {
 	return &Content{Snapshot: p.ID, Account: p.Account, SizeGiB: p.SizeGiB, Key: p.Key}
 }
 
-// IsImportedDisk reports whether the snapshot only stands for the disk of an imported image, and has no chunks.
+// IsImportedDisk reports whether the snapshot only represents the disk of an imported image, and has no chunks.
 func (p *Snapshot) IsImportedDisk() bool { return p.State == SnapshotCompleted && p.Completed == 0 }
 
 // MovesData reports whether a pending snapshot gets its blocks by reading and writing all data of its source. Otherwise
@@ -123,7 +123,7 @@ func (l *Lock) State(now time.Time) string {
 // InArchive reports whether the snapshot has to be restored before it can be used.
 func (t *Tier) InArchive(now time.Time) bool { return t.Archived != 0 && t.Restored <= Millis(now) }
 
-// TimedOut reports whether a snapshot of StartSnapshot has received no block for longer than its timeout.
+// TimedOut reports whether a snapshot created by StartSnapshot has received no block for longer than its timeout.
 func (p *Snapshot) TimedOut(now time.Time) bool {
 	return p.State == SnapshotPending && p.Timeout > 0 && now.After(p.deadline())
 }
@@ -175,7 +175,8 @@ func (tx *Tx) PutSnapshot(p *Snapshot, rev kv.Index) {
 	tx.Batch.Put(SnapshotRow(p.ID), Schema.Encode(p))
 }
 
-// HoldSnapshot writes a snapshot that an image gets as it is, so that a deletion which has not seen the image fails.
+// HoldSnapshot rewrites an unchanged snapshot that an image starts to use, so that a concurrent deletion that has not
+// seen the image fails.
 func (tx *Tx) HoldSnapshot(p *Snapshot, rev kv.Index) {
 	tx.Batch.IfRevision(SnapshotRow(p.ID), rev)
 	tx.PutOnce(SnapshotRow(p.ID), Schema.Encode(p))

@@ -192,7 +192,7 @@ func (i *Instance) Terminate(now time.Time, skipShutdown bool) (changed bool, er
 	return true, nil
 }
 
-// shutDown begins the termination.
+// shutDown starts the termination.
 func (i *Instance) shutDown(now time.Time, why Reason, text string) {
 	i.Desired, i.Restart, i.MoveTo = Terminated, false, ""
 	i.Reason, i.TransitionReason = why, text

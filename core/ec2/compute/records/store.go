@@ -52,7 +52,7 @@ func (s *Store) Network() *network.Service { return s.cfg.Network }
 // Time returns the time for decisions that delete something or end a protection; see [kv.TimeOf].
 func (s *Store) Time() kv.Time { return kv.TimeOf(s.kv) }
 
-// Quotas returns the quotas of accounts.
+// Quotas returns the account quotas.
 func (s *Store) Quotas() *quota.Service { return s.cfg.Quotas }
 
 // Update calls plan with a snapshot and an empty batch, and commits the batch, as [controlstore.UpdateView] describes:
@@ -98,7 +98,7 @@ func (s *Store) EvictInstance(row []byte) { s.instanceCache.drop(row) }
 // CachedInstances returns how many decoded instances the cache holds.
 func (s *Store) CachedInstances() int { return s.instanceCache.size() }
 
-// meterCounts shows the counters that a Tx keeps as the usage of their quotas.
+// meterCounts reports the counters that a Tx keeps as the usage of their quotas.
 func (s *Store) meterCounts() {
 	for name, row := range map[quota.Name]func(account string) []byte{
 		quota.Instances: instanceCountRow, quota.VCPUs: vcpusRow, quota.Volumes: VolumeCountRow,

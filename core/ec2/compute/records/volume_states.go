@@ -124,7 +124,7 @@ func (l *Layers) Unfrozen() *Freeze {
 	return nil
 }
 
-// BeginSnapshot numbers the layer that the volume is written in after a new snapshot, and asks for the freeze.
+// BeginSnapshot allocates the layer that receives the volume's writes after a new snapshot, and requests the freeze.
 func (l *Layers) BeginSnapshot(id string, f Freeze) {
 	l.Layer++
 	f.Snapshot, f.Layer = id, l.Layer

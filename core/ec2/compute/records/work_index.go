@@ -107,9 +107,9 @@ func dueAt(t time.Time, prefix, rest string) []controlstore.Entry {
 	return entry(sortable(t)+rest, dueRows, prefix)
 }
 
-// EachDue calls f with the keys of the rows whose time is up by now, the earliest first, until f returns false or an
-// error. prefix is RecycledPrefix, ExportPrefix, or SnapshotPrefix for the timeouts of StartSnapshot. The index may be
-// ahead of v, so f must check the row.
+// EachDue calls f with the row keys whose time is up by now, the earliest first, until f returns false or an error.
+// prefix is RecycledPrefix, ExportPrefix, or SnapshotPrefix for the timeouts of StartSnapshot. The index may be ahead
+// of v, so f must check the row.
 func (s *Store) EachDue(v kv.View, prefix string, now time.Time, f func(row []byte) (bool, error)) error {
 	until := sortable(now)
 	return s.index.Each(v, []string{dueRows + prefix}, "", func(id string) (bool, error) {

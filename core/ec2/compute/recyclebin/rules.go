@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Limits of rules, as on AWS.
+// Rule limits, as on AWS.
 const (
 	maxRules, maxRuleTags            = 250, 50
 	maxRetention, maxVolumeRetention = 365, 7 // days

@@ -14,7 +14,7 @@ import (
 
 // Sharing is a change to a snapshot's permissions.
 type Sharing struct {
-	Reset          bool // nobody but the owner
+	Reset          bool // remove all permissions except the owner's
 	Public         *bool
 	Share, Unshare []string // accounts
 }
@@ -59,7 +59,7 @@ func (s *Service) ShareSnapshot(ctx context.Context, account, id string, to Shar
 	if errs.ReasonOf(err) != records.SnapshotInUse {
 		return err
 	}
-	// The snapshot is the account's, and stands for the disk of an imported image. The image keeps its permissions.
+	// The snapshot is the account's, and represents the disk of an imported image. The image keeps its permissions.
 	return s.store.Update(ctx, op, func(v kv.View, b *kv.Batch) error {
 		p, _, err := s.store.FindSnapshot(v, account, id)
 		if err != nil {

@@ -223,7 +223,7 @@ func blockSumRow(id string, index int64) []byte {
 	return keys.AppendUint64([]byte(records.BlockSumPrefix+id), uint64(index))
 }
 
-// PutBlock writes a block whose SHA-256 hash is sum to a snapshot of StartSnapshot. progress is in percent.
+// PutBlock writes a block whose SHA-256 hash is sum to a snapshot created by StartSnapshot. progress is in percent.
 func (s *Service) PutBlock(
 	ctx context.Context, who iam.Principal, id string, block chunk.Block, sum []byte, progress int,
 ) error {
@@ -264,8 +264,9 @@ func (s *Service) PutBlock(
 	}))
 }
 
-// CompleteSnapshot completes a snapshot of StartSnapshot if count different blocks were put, and if sum, unless it is
-// nil, is the SHA-256 hash of their hashes in the order of their indexes. It does nothing if the snapshot is completed.
+// CompleteSnapshot completes a snapshot created by StartSnapshot if count different blocks were put, and if sum, unless
+// it is nil, is the SHA-256 hash of their hashes in the order of their indexes. It does nothing if the snapshot is
+// completed.
 func (s *Service) CompleteSnapshot(ctx context.Context, account, id string, count int, sum []byte) error {
 	if p, err := s.writable(ctx, account, id); err != nil {
 		if p != nil && p.Account == account && p.Timeout > 0 && p.State == records.SnapshotCompleted {

@@ -39,12 +39,12 @@ type Service struct {
 	scratch   *diskfile.Scratch
 	regions   *region.Service
 	log       *slog.Logger
-	raising   singleflight.Group // by snapshot; see chargeBlock
+	raising   singleflight.Group // keyed by snapshot; see chargeBlock
 	// concurrency slots for copies that move data, whether a call or a controller makes them
 	copying *controller.Turns
 
 	queued  chan string            // the maps that the next call of FreeChunks checks with priority
-	checked atomic.Pointer[string] // the last map whose turn it was
+	checked atomic.Pointer[string] // the last map checked in round-robin order
 }
 
 // New returns a Service.

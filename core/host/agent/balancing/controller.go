@@ -89,7 +89,7 @@ type served struct {
 	failures   int  // in a row
 	looksUp    bool // serveLookups runs
 
-	counted *netfw.Balanced // at the last collection; nil if unknown. Only for collect
+	counted *netfw.Balanced // counters at the last collection; nil if unknown. Only for collect
 }
 
 // state is a configuration and the health of its targets, by proxy.Member.Key.
@@ -360,7 +360,7 @@ func (c *Controller) Leaving(ctx context.Context) {
 	}
 }
 
-// release forgets a load balancer that has been deleted or has moved. The host's network ends its proxy.
+// release drops a load balancer that has been deleted or has moved. The host's network ends its proxy.
 func (c *Controller) release(ctx context.Context, id string) error {
 	s := c.find(id)
 	if s == nil {

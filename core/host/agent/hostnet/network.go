@@ -109,7 +109,7 @@ func New(life context.Context, driver Driver, cfg Config) *Network {
 	}
 }
 
-// FollowLocations begins to track on which hosts the instances are. Call it before any instance joins the network.
+// FollowLocations starts to track on which hosts the instances are. Call it before any instance joins the network.
 func (h *Network) FollowLocations(ctx context.Context, store kv.Store) (err error) {
 	if h.driver != nil {
 		h.hasShare = kv.ShareOf(store) != nil

@@ -68,7 +68,7 @@ type Controller struct {
 	log          *slog.Logger
 	warmImages   *controller.Controller[ImageID]
 	fastRestores *controller.Controller[controller.Singleton] // finds the accounts for copies
-	copies       *controller.Controller[string]               // by account
+	copies       *controller.Controller[string]               // keyed by account
 
 	hasCopies atomic.Bool // the last listing had a fast restore on this host
 	warming   sync.Map    // the ImageIDs whose records ask for a warm image
@@ -104,7 +104,7 @@ func New(cfg Config) *Controller {
 	return c
 }
 
-// Run works until ctx is done.
+// Run does the background work until ctx is done.
 func (c *Controller) Run(ctx context.Context) {
 	controller.RunTogether(ctx, c.warmImages, c.fastRestores, c.copies)
 }
@@ -127,7 +127,7 @@ func (c *Controller) Changed(id ImageID, record []byte) {
 // FastRestoresChanged schedules a check of the local copies of snapshots with fast restore.
 func (c *Controller) FastRestoresChanged() { c.fastRestores.AddNow(controller.Singleton{}) }
 
-// RecordDeleted indicates that an image or a fast restore was deleted.
+// RecordDeleted signals that an image or a fast restore was deleted.
 func (c *Controller) RecordDeleted() { c.deleted.Store(true) }
 
 // EnqueueAll enqueues the fast restores, and the images that are warm or are to be warmed. Only an urgent call, which
@@ -183,7 +183,7 @@ func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
 			c.log.Warn("an image was not warmed", "image", id, "err", err)
 			f := failure{img.FastLaunch.RequestedAt, c.cfg.UserMessage(err)}
 			c.failed.Store(ImageID(id), f)
-			return c.cfg.Images.ImageWarmed(ctx, img, f.problem) // this causes another call
+			return c.cfg.Images.ImageWarmed(ctx, img, f.problem) // this triggers another reconcile
 		}
 	}
 	if img.FastLaunch.State == records.FastEnabled {

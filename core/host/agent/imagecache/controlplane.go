@@ -20,7 +20,7 @@ type FastRestores interface {
 	DisableFastRestore(ctx context.Context, f *records.FastRestore) error
 }
 
-// Volumes reads the records of volumes. *hosting.Service implements it.
+// Volumes reads the volume records. *hosting.Service implements it.
 type Volumes interface {
 	Volume(ctx context.Context, account, id string) (*records.Volume, error)
 }

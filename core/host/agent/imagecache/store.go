@@ -50,7 +50,7 @@ type Store struct {
 	cache *cache
 
 	warming   *controller.Turns // one image is warmed at a time, because its VM may need much memory
-	verifying keylock.Locks     // by image
+	verifying keylock.Locks     // keyed by image
 	verified  sync.Map          // the warmStamp with which each warm image has last matched its checksums
 }
 

@@ -112,7 +112,7 @@ func New(cfg Config) *Controller {
 	return c
 }
 
-// Run works until ctx is done.
+// Run does the background work until ctx is done.
 func (c *Controller) Run(ctx context.Context) {
 	boot := controller.New(controller.Config[controller.Singleton]{
 		Name: "host-boot", Reconcile: c.finishBoot, MaxBackoff: time.Second, Logger: c.log, Metrics: c.cfg.Metrics,

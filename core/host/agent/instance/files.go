@@ -45,7 +45,7 @@ type Files interface {
 
 	// migratesLive reports whether sendVM is possible.
 	migratesLive() bool
-	// sendVM and sendDirectory transfer a running VM and an instance's directory to the target of a migration.
+	// sendVM and sendDirectory transfer a running VM and an instance's directory to a migration target.
 	sendVM(ctx context.Context, i *records.Instance, unmirrored []*records.Volume) error
 	sendDirectory(ctx context.Context, i *records.Instance) error
 	// dropMigrated removes a VM that was the source or target of a migration, and reports whether there was one.

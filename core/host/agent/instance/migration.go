@@ -163,7 +163,7 @@ func (c *Controller) tryMigration(ctx context.Context, i *records.Instance) erro
 	return c.cfg.Hosting.FinishMove(ctx, i)
 }
 
-// prepareVolume makes the target of a migration the mirror host of a volume, and syncs the mirror.
+// prepareVolume makes a migration target the mirror host of a volume, and syncs the mirror.
 func (c *Controller) prepareVolume(ctx context.Context, i *records.Instance, id string) (*records.Volume, error) {
 	if i.State != records.Running {
 		if err := c.cfg.Files.keepVolume(i.ID, id); err != nil {

@@ -32,7 +32,7 @@ import (
 //  2. Every step can be repeated. Three facts that neither the record nor the hypervisor can tell are kept as marker
 //     files: that a VM may have only part of its memory (restoringPath), that a VM was an end of a migration
 //     (migratedPath), and that a guest was shut down with its host (shutdownMarker).
-//  3. One goroutine at a time reconciles an instance. A change during a call causes another call.
+//  3. One goroutine at a time reconciles an instance. A change during a call triggers another reconcile.
 //  4. A VM is created paused. It is resumed only after its taps are behind the firewall and, if another host could take
 //     the instance over, its emulator is behind the fence.
 //  5. A state is reported only after it holds. The report that an instance is terminated releases its addresses and its
@@ -306,7 +306,7 @@ func (c *Controller) reboot(ctx context.Context, i *records.Instance) error {
 			return err
 		})
 	if dropped {
-		return nil // the change of the row causes another call of reconcile
+		return nil // the change of the row triggers another reconcile of reconcile
 	}
 	if err != nil {
 		return err

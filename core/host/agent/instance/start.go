@@ -91,7 +91,7 @@ func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervis
 
 // acquireStartSlot downloads the files that an instance boots from and waits for a slow slot of the queue. So neither
 // large images nor slow VMs delay the work on other instances. It returns the instance as it is afterwards, or nil if
-// it is no longer to be started; the change of its row then causes another call of reconcile.
+// it is no longer to be started; the change of its row then triggers another reconcile of reconcile.
 func (c *Controller) acquireStartSlot(ctx context.Context, i *records.Instance) (*records.Instance, error) {
 	fetch := !c.cfg.Files.hasImage(&i.Source)
 	if fetch {

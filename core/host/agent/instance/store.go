@@ -36,10 +36,11 @@ type StoreConfig struct {
 // Store keeps the files of instances on the host's disk, and transfers them between hosts. It is safe for concurrent
 // use.
 type Store struct {
-	cfg      StoreConfig
-	log      *slog.Logger
-	life     context.Context // for work that must outlive the call that begins it
-	arrivals keylock.Locks   // by instance; held while the instance is received, and while a migrated VM is removed
+	cfg  StoreConfig
+	log  *slog.Logger
+	life context.Context // for work that must outlive the call that begins it
+	// keyed by instance; held while the instance is received, and while a migrated VM is removed
+	arrivals keylock.Locks
 }
 
 // NewStore returns a Store that works until life is done.

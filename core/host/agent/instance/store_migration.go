@@ -100,7 +100,7 @@ func (st *Store) dropMigrated(ctx context.Context, id string) (bool, error) {
 	return true, hostfs.Remove(st.migratedPath(id))
 }
 
-// callTarget begins a call on the target of a migration.
+// callTarget starts a call on a migration target.
 func (st *Store) callTarget(ctx context.Context, m peer.Method, i *records.Instance) (*peer.Conn, error) {
 	processor, err := st.processor(ctx)
 	if err != nil {
@@ -132,7 +132,7 @@ func (st *Store) ServeDirectory(ctx context.Context, cancel func(), c *peer.Conn
 	})
 }
 
-// receiver handles a call from the source of a migration.
+// receiver handles a call from a migration source.
 type receiver func(context.Context, *peer.Conn, *records.Instance, hypervisor.Hardware) error
 
 // serveSource responds to callTarget with f, if the metadata store indicates that the instance migrates here.

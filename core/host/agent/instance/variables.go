@@ -13,8 +13,8 @@ import (
 // While an instance has a VM, the hypervisor has its UEFI variables. They are copied to the record when the VM is found
 // off, before a migration, and at each sweep. A new VM, on any host, gets those of the record.
 
-// saveVariables copies the UEFI variables of a VM to its record, if they have changed. What a guest does to its
-// variables causes no error, so that no guest can delay its stop.
+// saveVariables copies the UEFI variables of a VM to its record, if they have changed. Invalid guest-written variables
+// are not an error, so that no guest can delay its stop.
 func (c *Controller) saveVariables(ctx context.Context, i *records.Instance, off bool) error {
 	if !i.Source.UEFI {
 		return nil

@@ -121,8 +121,8 @@ func (src *Source) IssueCredentials(ctx context.Context, r RoleRequest) (imds.Cr
 	return imds.Credentials{}, errs.New(errs.Denied, "", "The instance is not on this host, or has no role.")
 }
 
-// issue returns the credentials of the request, or new ones if those are no longer valid, as after a rotation of the
-// master key.
+// issue returns the credentials of the request, or new ones if those are no longer valid, as after a master key
+// rotation.
 func (src *Source) issue(
 	ctx context.Context, i *records.Instance, r *iam.Role, request RoleRequest,
 ) (imds.Credentials, error) {

@@ -76,7 +76,7 @@ func New(cfg Config) *Monitor {
 	return m
 }
 
-// Run works until ctx is done.
+// Run does the background work until ctx is done.
 func (m *Monitor) Run(ctx context.Context) { controller.RunAll(ctx, m.reports.Run, m.watch) }
 
 // Check returns an error that wraps diskspace.ErrFull if one of the volumes is held.

@@ -205,7 +205,7 @@ func (r *round) recordUsage(ctx context.Context, s *instanceState, now reading) 
 		metric.One("EBSReadBytes", "Bytes", total[2]), metric.One("EBSWriteBytes", "Bytes", total[3]))...)
 }
 
-// volumeValues begins with the four values that are summed up for the instance.
+// volumeValues returns a volume's metrics. The first four values are summed up for the instance.
 func volumeValues(a, b hypervisor.DiskStats, elapsed time.Duration) []metric.Value {
 	reading, writing := growth(a.ReadTime, b.ReadTime), growth(a.WriteTime, b.WriteTime)
 	return []metric.Value{

@@ -37,8 +37,8 @@ type Controller struct {
 	reporter reporter
 	orphans  atomic.Pointer[[]string]
 
-	locks     keylock.Locks     // by volume (see Lock), and by instance while its guest agent is used
-	syncing   keylock.Locks     // by volume; held while its mirror is synchronized
+	locks     keylock.Locks     // keyed by volume (see Lock), and by instance while its guest agent is used
+	syncing   keylock.Locks     // keyed by volume; held while its mirror is synchronized
 	uploads   *controller.Turns // limits how many snapshots are stored at a time
 	quiescing *controller.Turns // limits how many guests are frozen at a time
 
@@ -102,7 +102,7 @@ func mostlyWaits(f step) step {
 	}
 }
 
-// Run works until ctx is done.
+// Run does the background work until ctx is done.
 func (c *Controller) Run(ctx context.Context) {
 	controller.RunTogether(ctx, c.volumes, c.snapshots, c.mirrors, c.placement, c.departures, c.thaws)
 }
@@ -137,12 +137,12 @@ func (c *Controller) Lock(ctx context.Context, volumes ...string) (release func(
 }
 
 // withWork returns a volume, or nil if the host has no work on it. The record may be stale, as any record may be by the
-// time that it is used. Its next change causes another call of each step.
+// time that it is used. Its next change triggers another reconcile of each step.
 func (c *Controller) withWork(ctx context.Context, id string) (*records.Volume, error) {
 	return c.cfg.Compute.Hosting.VolumeWithWork(kv.AllowStale(ctx, true), c.cfg.Host, id)
 }
 
-// reconcileVolume makes the next change to a volume. Each report causes another call if there is more to do.
+// reconcileVolume makes the next change to a volume. Each report triggers another reconcile if there is more to do.
 func (c *Controller) reconcileVolume(ctx context.Context, id string) error {
 	v, err := c.withWork(ctx, id)
 	switch {

@@ -43,7 +43,7 @@ func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
 	ctx = controller.ForAccount(ctx, v.Account)
 	switch {
 	case !v.HasFiles:
-		return c.Create(ctx, v.Account, id) // its report causes another call
+		return c.Create(ctx, v.Account, id) // its report triggers another reconcile
 	case c.cfg.Files.check(v) != nil:
 		return c.checkFiles(ctx, v.Account, id, v.Instance)
 	}

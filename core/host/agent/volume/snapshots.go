@@ -55,7 +55,7 @@ func (c *Controller) freeze(ctx context.Context, v *records.Volume, off bool) er
 	return c.cfg.Compute.Hosting.VolumesFrozen(ctx, c.cfg.Host, v.Account, layers, quiesced)
 }
 
-// FreezeWhileOff freezes the volumes of an instance whose VM is off, as far as snapshots wait for that.
+// FreezeWhileOff freezes the volumes of an instance whose VM is off, if snapshots are waiting for that.
 func (c *Controller) FreezeWhileOff(ctx context.Context, i *records.Instance) error {
 	for _, d := range i.Disks {
 		v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, d.Volume)

@@ -25,7 +25,7 @@ import (
 // maxSocketPath is the limit of Linux for the path of a socket, in bytes.
 const maxSocketPath = 107
 
-// StartExports begins to serve NBD: the snapshot of a volume that is being filled, under the volume's id, and the files
+// StartExports starts to serve NBD: the snapshot of a volume that is being filled, under the volume's id, and the files
 // of mirrored volumes, under their paths. Call it before any volume is opened.
 func (st *Store) StartExports() error {
 	ctx := st.life

@@ -72,7 +72,7 @@ func (l *Limiter) bucket(name string, source netip.Addr, r rate) bucket {
 	return bucket{maphash.String(l.seed, source.String()+" "+name), r}
 }
 
-// Begin begins an attempt, and returns the function that must finish it. If the attempt is refused, end is nil and wait
+// Begin starts an attempt, and returns the function that must finish it. If the attempt is refused, end is nil and wait
 // says when to try again.
 func (l *Limiter) Begin(account, name string, source netip.Addr) (end func(succeeded bool), wait time.Duration) {
 	name = account + " " + name
@@ -144,7 +144,7 @@ func (l *Limiter) end(source netip.Addr, buckets []bucket, succeeded bool) {
 	l.known[buckets[0].key] = time.Now()
 }
 
-// sweep forgets the buckets that are full, at most once a minute.
+// sweep drops the buckets that are full, at most once a minute.
 func (l *Limiter) sweep(now time.Time) {
 	if now.Sub(l.swept) >= time.Minute {
 		l.swept = now

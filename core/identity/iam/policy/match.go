@@ -136,8 +136,8 @@ func matchesAction(pat, text string) bool {
 	return ok
 }
 
-// matchAction is like Matches, but ignores the case of ASCII letters. It can afford to backtrack, because the names of
-// actions are short.
+// matchAction is like Matches, but ignores the case of ASCII letters. It can afford to backtrack, because the action
+// names are short.
 func matchAction(pat, text string) (ok bool, steps int) {
 	if text == pat {
 		return true, 1

@@ -159,7 +159,7 @@ func keyLease(b rows.BucketID, key string) lease {
 // lease is a kind and an ID, as they are stored.
 type lease [1 + len(rows.VersionID{})]byte
 
-// The kinds of leases.
+// The lease kinds.
 const (
 	leaseWrite   = 'w' // a write whose rows are not committed yet
 	leaseVersion = 'v' // a version that is being read

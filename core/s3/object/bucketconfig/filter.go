@@ -29,7 +29,7 @@ type Version struct {
 	Size        int64
 	Modified    time.Time
 	Class       uint8    // number of its storage class
-	Tags        []string // keys and values in turn
+	Tags        []string // alternating keys and values
 	KMS         bool     // encrypted with SSE-KMS
 	CustomerKey bool     // encrypted with SSE-C
 }

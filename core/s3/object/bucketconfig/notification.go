@@ -16,7 +16,7 @@ type Notifications struct {
 	Targets []NotificationTarget
 }
 
-// The kinds of targets in S3. Only their names differ.
+// The target kinds in S3. Only their names differ.
 const (
 	NotifyQueue    = "Queue"
 	NotifyTopic    = "Topic"

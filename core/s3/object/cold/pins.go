@@ -43,7 +43,8 @@ func (s *settings) pin(place string, first, last int64) (previous int64) {
 	return previous
 }
 
-// Pin retains the tiered data that exists while snapshot runs, for a backup to place. It returns the backup's epoch.
+// Pin retains the tiered data that exists while snapshot runs, for a backup to the destination place. It returns the
+// backup's epoch.
 func (s *Service) Pin(ctx context.Context, place string, snapshot func() error) (epoch int64, _ error) {
 	err := update(ctx, s.cfg.Store, func(all *settings) error {
 		if len(all.Stores) > 0 {

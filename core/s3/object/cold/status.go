@@ -15,7 +15,8 @@ type Status struct {
 	Stores    []StoreStatus `json:"stores"`
 	Busy      bool          `json:"busy"`      // versions wait for a move or for their lock
 	Suspended bool          `json:"suspended"` // see Suspend
-	Backups   []string      `json:"backups"`   // the places for whose backups deleted tiered copies are kept
+	// backup destinations whose backups keep deleted tiered data from being removed
+	Backups []string `json:"backups"`
 }
 
 // StoreStatus describes a remote tier. The counts include data that is being uploaded or is pending deletion.

@@ -54,7 +54,7 @@ type familyWalk struct {
 	row    func(key, value []byte) error
 }
 
-// families begins a walk over a shard, and returns its steps.
+// families starts a walk over a shard, and returns its steps.
 func (w *references) families() []familyWalk {
 	w.names = make(map[rows.BucketID]string)
 	return []familyWalk{

@@ -62,7 +62,8 @@ func (w *Worker) Run(ctx context.Context) {
 	}).Run(ctx)
 }
 
-// bucketKey includes the ID, because another account may take the name of a deleted bucket whose key still waits.
+// bucketKey identifies a bucket in the queue. It includes the ID, because another account may take the name of a
+// deleted bucket whose key still waits.
 type bucketKey struct {
 	name string
 	id   rows.BucketID
@@ -125,7 +126,7 @@ func (w *Worker) RunOnce(ctx context.Context) (total Result, _ error) {
 	return total, failures
 }
 
-// passOverBucket begins a pass over a bucket, or continues a pass that was interrupted.
+// passOverBucket starts a pass over a bucket, or continues a pass that was interrupted.
 func (w *Worker) passOverBucket(ctx context.Context, name string, force bool) (done Result, _ error) {
 	ctx = kv.WithReserve(ctx, kv.ReserveHalf) // in a versioned bucket, expiration first adds delete markers
 	select {

@@ -83,7 +83,7 @@ type lifecycleEvent struct {
 // decoders accept both.
 func eventKey(key string) string { return strings.ReplaceAll(url.QueryEscape(key), "%2F", "/") }
 
-// eventOf returns the event for the target with an ID.
+// eventOf returns the event for the target with the given ID.
 func eventOf(b *Bucket, id string, r *rows.Outbox) eventRecord {
 	e := bucketconfig.Event(r.Event)
 	out := eventRecord{

@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	maxAge         = 24 * time.Hour   // at which a notification is discarded
+	maxAge         = 24 * time.Hour   // age at which a notification is discarded
 	publishTimeout = 30 * time.Second // publish timeout of one attempt
 	// minFailures is how many attempts in a row must have failed before anything expires. With the outbox's backoff,
 	// they take about ten minutes.

@@ -25,7 +25,7 @@ import (
 // Kind is the kind of a queue. It is stored as the beginning of the queue's name.
 type Kind string
 
-// The kinds of queues.
+// The queue kinds.
 const (
 	Notify    Kind = "n" // the receiver is the ID of a notification target
 	Replicate Kind = "r" // the receiver is the name of a destination

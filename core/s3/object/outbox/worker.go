@@ -98,8 +98,8 @@ func NewWorker(o *Outbox, cfg WorkerConfig) *Worker {
 // Failures returns the number of failed attempts since the start.
 func (w *Worker) Failures() int64 { return w.failures.Load() }
 
-// Run works until ctx is done. In a cluster each node processes the queues in the shards that are assigned to the node,
-// and counts all entries from time to time, because other nodes add and delete entries too.
+// Run does the background work until ctx is done. In a cluster each node processes the queues in the shards that are
+// assigned to the node, and counts all entries from time to time, because other nodes add and delete entries too.
 func (w *Worker) Run(ctx context.Context) {
 	replicas := controller.New(controller.Config[shardQueue]{
 		Name: "replication", Reconcile: w.reconcile, Workers: parallelQueues, Account: w.account, RateLimited: true,

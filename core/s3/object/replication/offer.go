@@ -31,7 +31,7 @@ type Offer struct {
 	Key    string
 	Record Record
 	Parts  []Part `json:",omitempty"`
-	KMSKey string `json:",omitempty"` // for a version that is encrypted with a key of KMS
+	KMSKey string `json:",omitempty"` // for a version that is encrypted with a KMS key
 
 	FromReplica bool `json:",omitempty"` // the source's version is a replica itself
 	WithTags    bool `json:",omitempty"`

@@ -197,7 +197,7 @@ func unlessImplicit(decision error) error {
 }
 
 // mayReadReplicated checks that a version may be read to replicate it. Permission to read the object is enough, unless
-// it is encrypted with a key of KMS.
+// it is encrypted with a KMS key.
 func (w *Worker) mayReadReplicated(ctx context.Context, who []iam.Principal, b *Bucket, v *Version) error {
 	q := Access{Action: ActionReadVersion, Key: v.Key, Version: v.ID.String()}
 	err := allowEach(ctx, who, b, q)
@@ -247,7 +247,7 @@ func (w *Worker) locate(ctx context.Context, b *Bucket, r *bucketconfig.Replicat
 	return to, nil
 }
 
-// hasTarget reports whether the account of a bucket may replicate to the target with a name.
+// hasTarget reports whether the account of a bucket may replicate to the target with the given name.
 func (w *Worker) hasTarget(ctx context.Context, b *Bucket, name string) (bool, error) {
 	if w.cfg.Remote == nil {
 		return false, nil

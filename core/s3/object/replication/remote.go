@@ -56,7 +56,7 @@ type Replica struct {
 
 // Encryption is the encryption that a replica needs. With the zero value, the destination decides.
 type Encryption struct {
-	KMS       bool   // the original is encrypted with a key of KMS
+	KMS       bool   // the original is encrypted with a KMS key
 	DualLayer bool   // and in two layers (DSSE-KMS)
 	KeyID     string // key ID of the key for the replica
 }

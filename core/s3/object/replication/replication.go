@@ -23,7 +23,7 @@ import (
 )
 
 // Objects is the part of the object store that the worker needs. Its methods check no permissions on buckets and
-// objects. The principals that they take are for the keys of KMS.
+// objects. The principals that they take are for KMS keys.
 type Objects interface {
 	// Bucket returns a bucket, or an error of kind errs.NotFound.
 	Bucket(ctx context.Context, name string) (*Bucket, error)
@@ -39,7 +39,7 @@ type Objects interface {
 	// Accept applies an Offer (a request to store or update a replica) to a local bucket.
 	Accept(ctx context.Context, a *Acceptance, body io.Reader) (*Receipt, error)
 
-	// Open describes v for another store, without tags, lock and key ID. The caller must close the body.
+	// Open describes v for a remote destination, without tags, lock and key ID. The caller must close the body.
 	Open(ctx context.Context, who *iam.Principal, b *Bucket, v *Version) (*Replica, error)
 	// OpenAnnotation returns a payload. It returns outbox.ErrDrop if the annotation is gone.
 	OpenAnnotation(
@@ -57,13 +57,13 @@ type Objects interface {
 	Survey(ctx context.Context, scope Scope, visitor outbox.Visitor) error
 }
 
-// EventChanged is the event of an entry that carries the tags, the ACL and the lock of a version.
+// EventChanged is the outbox event that replicates the tags, the ACL and the lock of a version.
 const EventChanged = bucketconfig.EventTagged
 
-// EventMarkerRemoved is the event of an entry that carries the removal of a delete marker.
+// EventMarkerRemoved is the outbox event that replicates the removal of a delete marker.
 const EventMarkerRemoved = bucketconfig.EventDelete
 
-// Result is the end of an entry.
+// Result is the final outcome of an outbox entry.
 type Result struct {
 	Refusal       string // why the destination lacks the replica; "" after a success
 	TargetVersion string // ID of the replica at a target

@@ -47,7 +47,7 @@ type comparison struct {
 	conflict bool // see Receipt.Conflict
 }
 
-// SyncOptions say what Sync changes. With the zero value it only compares.
+// SyncOptions specify what Sync changes. With the zero value it only compares.
 type SyncOptions struct {
 	Send bool `json:"send"` // enqueue the versions that a destination is missing
 	// DeleteMarkers includes the delete markers that would hide a current object at a destination.

@@ -44,7 +44,8 @@ func eachBucket(_ context.Context, v kv.View, account string, found func(string,
 		name := string(it.Key()[len(prefix):])
 		var value kv.Value
 		var b Bucket
-		if value, err = v.Get(NameKey(name)); err == nil { // the row of the account does not follow changes
+		// the per-account index row is not updated when the bucket changes
+		if value, err = v.Get(NameKey(name)); err == nil {
 			err = Decode(value.Data, &b)
 		}
 		found(name, b.tagSet())

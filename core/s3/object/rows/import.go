@@ -2,7 +2,7 @@ package rows
 
 import "encoding/binary"
 
-// Import is the metadata that a version retains from the source of a migration.
+// Import is the metadata that a version retains from a migration source.
 type Import struct {
 	ID   string // the version ID that clients see; "" for the null version
 	ETag string // "" if the ETag follows from the record

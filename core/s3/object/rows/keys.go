@@ -19,7 +19,7 @@ const (
 	FamEpoch       = 'E' // (bucket, key, upload) -> changes with every new part
 	FamFailure     = 'F' // (bucket, queue, key, version ID) -> Outbox that a destination has refused
 	FamGarbage     = 'G' // (due, ID) -> blobs to delete
-	FamAlias       = 'I' // (bucket, key, version ID in the source of a migration) -> version ID
+	FamAlias       = 'I' // (bucket, key, version ID in a migration source) -> version ID
 	FamOutbox      = 'N' // (bucket, queue, ID) -> Outbox
 	FamObject      = 'O' // (bucket, key) -> record of the current version
 	FamPart        = 'P' // (bucket, key, upload, number) -> part

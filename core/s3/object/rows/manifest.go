@@ -157,7 +157,7 @@ type Manifest struct {
 	parts  []Part
 }
 
-// OpenManifest reads the table of a manifest. get must return the chunk with a number.
+// OpenManifest reads the table of a manifest. get must return the chunk with the given number.
 func OpenManifest(get func(chunk uint32) ([]byte, error)) (*Manifest, error) {
 	data, err := get(0)
 	if err != nil {

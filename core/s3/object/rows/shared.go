@@ -14,7 +14,7 @@ func NewSharedBody(b BucketID, key string, id VersionID) SharedBody {
 	return SharedBody(KeyWithID(FamShared, b, key, id))
 }
 
-// The last bytes of the keys of the rows.
+// The last bytes of the row keys.
 const (
 	SharedBlobs   = 'b'
 	sharedHolders = 'h'

@@ -21,7 +21,7 @@ const (
 	flagNullBelow             // a noncurrent null version exists; the record has its version ID
 	FlagEncrypted             // the object data is encrypted; the detail says how
 	FlagInRecord              // the object data is in the record, because it is tiny
-	FlagOverhead              // an annotation that counts for more than its payload
+	FlagOverhead              // an annotation that is charged for more than its payload
 	flagImported              // the record has an Import
 	flagShared                // the record has a SharedBody
 	flagCold                  // the data is in a remote tier

@@ -12,7 +12,7 @@ import (
 
 const ownerPrefix = "asg:"
 
-// RowPrefix is the prefix of the keys of the rows with target states.
+// RowPrefix is the prefix of the row keys with target states.
 const RowPrefix = "scale.t"
 
 // InService is the target state of a member that has no row.

@@ -70,7 +70,7 @@ func (l *accessLog) write(line string, compress bool) {
 	}
 }
 
-// rotate finishes the open file if its interval is over, or in any case.
+// rotate finishes the open file if its interval is over, or if forced.
 func (l *accessLog) rotate(now bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -35,7 +35,7 @@ type Client struct {
 	Started func(ctx context.Context, pid int)
 }
 
-// open makes a call and leaves its connection open, if there is not an error.
+// open makes a call and leaves its connection open, if there is no error.
 func (c Client) open(ctx context.Context, r request) (conn net.Conn, out response, err error) {
 	if err = c.Enter(func() error {
 		conn, err = new(net.Dialer).DialContext(ctx, "unix", controlSocket)

@@ -207,7 +207,7 @@ func (x *exchange) RoundTrip(r *http.Request) (response *http.Response, err erro
 	}
 	x.responded, x.targetStatus, x.status = time.Now(), response.StatusCode, response.StatusCode
 	if response.Header["Content-Type"] == nil {
-		x.Header()["Content-Type"] = nil // or net/http would guess a type
+		x.Header()["Content-Type"] = nil // otherwise net/http would guess a type
 	}
 	x.stick(response)
 	return response, nil

@@ -15,7 +15,7 @@ import (
 // Per-load-balancer limits. The header, stream and connect limits match AWS.
 const (
 	maxConnections    = 20_000 // client connections
-	maxRequests       = 20_000 // at a time
+	maxRequests       = 20_000 // concurrent requests
 	maxStreams        = 128    // per HTTP/2 connection
 	maxRequestHeader  = 64 << 10
 	maxResponseHeader = 32 << 10

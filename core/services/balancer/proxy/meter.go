@@ -5,12 +5,12 @@ import (
 	"sync"
 )
 
-// Counter is something that a proxy counts.
+// Counter identifies one of a proxy's counters.
 type Counter int
 
 // The counters. New ones go at the end, because a server also reads the proxy of an earlier version.
 const (
-	Requests Counter = iota // for which a target was chosen
+	Requests Counter = iota // requests for which a target was chosen
 	Target2XX
 	Target3XX
 	Target4XX

@@ -33,7 +33,7 @@ type Proxy struct {
 	changed           chan struct{} // has a value if the Status has changed
 
 	lookups  chan *Lookup
-	asked    sync.Map // by Lookup.ID, a channel for the Reply
+	asked    sync.Map // keyed by Lookup.ID, a channel for the Reply
 	renewals singleflight.Group
 
 	mu      sync.Mutex

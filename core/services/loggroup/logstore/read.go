@@ -14,8 +14,8 @@ import (
 
 const (
 	pageBytes = 1 << 20
-	// A page ends once it has advanced for pageTime. The chunks that overlap at its start must all be read before it
-	// can advance. maxTime and maxChunks, which is for one hour, limit that work.
+	// A page is cut off pageTime after the read first moves past its start position. Before that, all chunks that
+	// overlap the start must be read. maxTime and maxChunks (per hour of events) limit that work.
 	pageTime, maxTime = time.Second, 20 * time.Second
 	maxChunks         = 200_000
 	// EndOfTime is later than any event.
@@ -25,7 +25,7 @@ const (
 var errTooMuch = errs.New(errs.Limit, "LimitExceededException",
 	"Too many events have about the same time. Select fewer log streams.")
 
-// Position orders the events of a group. As a bound, it lies just before its event.
+// Position orders the events of a group. When used as a range bound, it points just before its event.
 type Position struct{ Time, Stream, Number int64 }
 
 // Compare is like cmp.Compare.
@@ -36,7 +36,7 @@ func (p Position) Compare(q Position) int {
 // Next returns the bound just after an event.
 func (p Position) Next() Position { return Position{p.Time, p.Stream, p.Number + 1} }
 
-// Range is the positions from From to before To. Their times are from 0 to [EndOfTime].
+// Range is the half-open interval [From, To). Their times are from 0 to [EndOfTime].
 type Range struct{ From, To Position }
 
 // Intersect returns the overlap of two ranges.
@@ -69,7 +69,7 @@ type Query struct {
 // Page is the result of a query. It may be empty although it is not the last.
 type Page struct {
 	Events []Event   // in the direction of the query
-	Rest   *Position // the next value of From, or backward of To; nil on the last page
+	Rest   *Position // the next page's From, or its To if reading backward; nil on the last page
 }
 
 // reader builds one page of results. It shrinks the query's range as the page fills.

@@ -94,7 +94,7 @@ func (s *Store) pages(
 	return nil
 }
 
-// erase deletes the rows with a prefix in small commits, as a database needs.
+// erase deletes the rows with the given prefix in small commits, as a database needs.
 func (s *Store) erase(ctx context.Context, account, prefix string) error {
 	b, shard := new(kv.Batch), s.shardOf(account)
 	return s.pages(ctx, shard, prefix, func(it kv.Iterator) { b.Delete(bytes.Clone(it.Key())) }, func() (err error) {

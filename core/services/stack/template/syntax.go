@@ -182,10 +182,10 @@ func (t *Template) Line(path ...string) int {
 // About how many bytes a value takes, including the garbage collector's headroom. A map has at least eight slots.
 const valueMemory, objectMemory = 200, 600
 
-// Memory estimates the bytes that the template takes.
+// Memory estimates the memory that the template uses.
 func (t *Template) Memory() int { return countNodes(t.syntax)*valueMemory + Memory(t.Root) }
 
-// Memory estimates the bytes that a value takes.
+// Memory estimates the memory that a value uses.
 func Memory(v any) int {
 	size := Size(v)
 	walk(v, nil, func(v any, _ []string) {

@@ -9,7 +9,7 @@
 // # Values
 //
 // A value is an [Object], an []any, a string, a bool, a json.Number or an [Opaque]. A scalar keeps its spelling, so
-// 2010-09-09 and 000644 are strings, and 1.10 stays 1.10. nil means AWS::NoValue.
+// 2010-09-09 and 000644 are strings, and 1.10 stays 1.10. nil stands for AWS::NoValue.
 package template
 
 import (

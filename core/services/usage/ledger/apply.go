@@ -12,7 +12,7 @@ import (
 // delivery.
 const rememberedIDs = 16 * meter.MaxDelivery
 
-// apply enters a record of the inbox.
+// apply applies an inbox record to the ledger.
 func (t *tx) apply(r *meter.Record) error {
 	for _, c := range r.Changes {
 		if err := t.applyChange(c, t.within(r.At)); err != nil {

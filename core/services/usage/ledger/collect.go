@@ -26,7 +26,7 @@ func (l *Ledger) Accept(ctx context.Context, node string, records []meter.Record
 	return err
 }
 
-// Collect enters all that has happened before the current second.
+// Collect applies all usage from before the current second.
 func (l *Ledger) Collect(ctx context.Context) error {
 	p, err := l.begin(ctx)
 	if err != nil {
@@ -141,7 +141,7 @@ func (p *pass) listInbox(ctx context.Context, shard kv.Shard) (all [][]byte, err
 	return all, err
 }
 
-// take enters the first of some records in one commit, and returns their number.
+// take applies the first of the given records in one commit, and returns their number.
 func (p *pass) take(ctx context.Context, shard kv.Shard, waiting [][]byte) (n int, _ error) {
 	var values [][]byte
 	err := kv.Read(ctx, p.Store, shard, func(v kv.View) error {

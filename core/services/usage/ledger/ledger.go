@@ -45,7 +45,7 @@ var Quota = quota.Define(quota.Spec{Name: "usage-bytes", Default: 1 << 30})
 // Ledger reads and updates stored usage. All fields are required. It has no state, and any number of processes may use
 // it at once. A call that another call has overtaken returns kv.ErrConditionFailed.
 type Ledger struct {
-	Store  kv.Store // with the control shard and the index shards
+	Store  kv.Store // must have the control shard and the index shards
 	Meters []meter.Meter
 	Stocks map[string]meter.Locate // keyed by service
 	Limit  func(account string) int64

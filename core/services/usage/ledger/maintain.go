@@ -70,7 +70,7 @@ func (p *pass) closeMonths(ctx context.Context, before int64) error {
 	})
 }
 
-// fold folds the hours of the days before a day.
+// fold rolls up the hourly detail of all days before the given day.
 func (p *pass) fold(ctx context.Context, before int64) error {
 	months := kv.ScanOptions{
 		Lower: monthKey(sheetPrefix, p.head.Folded), Upper: keys.PrefixEnd(monthKey(sheetPrefix, before-1)),
