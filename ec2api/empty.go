@@ -90,15 +90,15 @@ func untypedAction(name, note string, respond func(*model.UntypedAction, *Server
 	}}
 }
 
-// namedKinds maps the names of parameters to the kinds of IDs that they contain, for kinds that package ids has.
+// namedKinds maps the parameter names to the kinds of IDs that they contain, for kinds that package ids has.
 var namedKinds = map[string]ids.Kind{
 	"InstanceId": ids.Instance, "ImageId": ids.Image, "VpcId": ids.VPC, "SubnetId": ids.Subnet,
 	"GroupId": ids.SecurityGroup, "SnapshotId": ids.Snapshot, "NatGatewayId": ids.NATGateway,
 	"ImportTaskId": ids.ImportSnapshotTask,
 }
 
-// absentCodes maps the names of parameters to the error codes for resources that do not exist. It contains only those
-// that differ from the usual form, InvalidFleetId.NotFound for FleetId. Terraform's provider waits for these codes:
+// absentCodes maps the parameter names to the error codes for resources that do not exist. It contains only those that
+// differ from the usual form, InvalidFleetId.NotFound for FleetId. Terraform's provider waits for these codes:
 // internal/service/ec2/errors.go and find.go.
 var absentCodes = map[string]string{
 	"AllocationId":                           "InvalidAllocationID.NotFound",

@@ -198,7 +198,7 @@ func (s *Server) activeInstances(
 	}.page(c)
 }
 
-// fleetEventTypes maps the types of events to their names for EC2 Fleets.
+// fleetEventTypes maps the event types to their names for EC2 Fleets.
 var fleetEventTypes = map[string]string{
 	fleet.FleetChange: "fleet-change", fleet.InstanceChange: "instance-change", fleet.Failure: "service-error",
 }

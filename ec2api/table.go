@@ -154,8 +154,7 @@ func (c *Call) checkPage() error {
 	return nil
 }
 
-// table maps the names of actions to their rows. Every action of the model has a row. Without a handler, its run is
-// nil.
+// table maps the action names to their rows. Every action of the model has a row. Without a handler, its run is nil.
 type table map[string]*action
 
 // newTable returns the action table of s.

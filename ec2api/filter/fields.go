@@ -10,8 +10,8 @@ import (
 )
 
 // Fields returns functions for filters that are named after fields of T: attachment.vpc-id is Attachments.VpcId. paths
-// maps the other filters, or parts of their names between dots, to the names of fields. Fields panics if there is no
-// field for a name, because this is a bug.
+// maps the other filters, or parts of their names between dots, to the field names. Fields panics if there is no field
+// for a name, because this is a bug.
 func Fields[T any](names []string, paths map[string]string) map[string]func(*T) []string {
 	fields := make(map[string]func(*T) []string, len(names))
 	for _, name := range names {

@@ -3,7 +3,7 @@
 // An item must match all filters. It matches a filter if it matches any of its values, so a filter without values
 // matches nothing. In values, * matches any number of characters and ? exactly one, unless a backslash precedes them.
 // Matching is case-sensitive. tag:KEY matches the value of a tag, tag-key the keys, and tag-value the values of all
-// tags. The package is independent of resources: a [Set] returns the values of their attributes.
+// tags. The package does not depend on resources: a [Set] returns the values of their attributes.
 package filter
 
 import (
