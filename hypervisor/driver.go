@@ -127,7 +127,7 @@ type Driver interface {
 	FreezeQuiesced(ctx context.Context, name string, disks []Disk) error
 	// Thaw asks the guest agent to thaw the file systems that it has frozen. It returns nil once none can be frozen.
 	Thaw(ctx context.Context, name string) error
-	// MergeLayer copies a frozen layer of a VM that is on into the layer below, and removes the frozen layer from the
+	// MergeLayer copies a frozen layer of a running VM into the layer below, and removes the frozen layer from the
 	// disk. It does nothing if the disk has no such layer. If ctx is done first, the merge continues until another call
 	// changes the disk.
 	MergeLayer(ctx context.Context, name, serial, layer string) error
@@ -160,8 +160,8 @@ type Driver interface {
 	// EventResync. So a watcher that lists the VMs on every EventResync misses no change.
 	Watch(ctx context.Context) <-chan Event
 
-	// Console opens the serial console of a VM that is on, for reading and writing. It ends when it is closed, ctx is
-	// done or the VM is off. Opening it again closes the previous one.
+	// Console opens the serial console of a running VM, for reading and writing. It ends when it is closed, ctx is done
+	// or the VM is off. Opening it again closes the previous one.
 	Console(ctx context.Context, name string) (io.ReadWriteCloser, error)
 	// Screenshot returns a JPEG picture of the first display. With wake, it presses the shift key first.
 	Screenshot(ctx context.Context, name string, wake bool) ([]byte, error)
@@ -250,7 +250,7 @@ type Hardware struct {
 // EventKind is the kind of an event.
 type EventKind uint8
 
-// The kinds of events.
+// The event kinds.
 const (
 	// EventResync means that events may have been lost, so the watcher must list the VMs again. It names no VM.
 	EventResync EventKind = iota

@@ -5,5 +5,5 @@ package confine
 // Main returns at once, because only Linux has launchers.
 func Main() {}
 
-// ToTCP fails.
+// ToTCP always returns an error on this platform.
 func ToTCP(descriptors, memory uint64) error { return ErrUnavailable }

@@ -67,8 +67,8 @@ func (d *Driver) extendProfile(l *lv.Libvirt, dom lv.Domain, on bool, disk *hype
 	return reloadProfile(l, dom)
 }
 
-// reloadProfile has the daemon load the profile of a VM that is on. No call is meant for that. But to read a byte of
-// the guest's memory, the daemon adds a temporary file to the profile, and changes nothing else.
+// reloadProfile has the daemon load the profile of a running VM. No call is meant for that. But to read a byte of the
+// guest's memory, the daemon adds a temporary file to the profile, and changes nothing else.
 func reloadProfile(l *lv.Libvirt, dom lv.Domain) error {
 	if _, err := l.DomainMemoryPeek(dom, 0, 1, lv.MemoryPhysical); err != nil {
 		return fmt.Errorf("load the AppArmor profile: %w", err)

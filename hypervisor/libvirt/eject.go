@@ -65,7 +65,7 @@ func (d *Driver) CloseTap(ctx context.Context, name, mac string) error {
 }
 
 func (d *Driver) eject(ctx context.Context, name, alias string, present func(*lx.Domain) bool) error {
-	if err := d.Pause(ctx, name); err != nil { // or the guest could select another bus in between
+	if err := d.Pause(ctx, name); err != nil { // otherwise the guest could select another bus in between
 		return err
 	}
 	err := d.on(ctx, "eject device of", name, func(l *lv.Libvirt, dom lv.Domain) error {

@@ -14,7 +14,7 @@ import (
 
 const (
 	agentChannel = "org.qemu.guest_agent.0"
-	// agentTimeout is how many seconds the daemon waits for a freeze or a thaw. Its default is for ever.
+	// agentTimeout is how many seconds the daemon waits for a freeze or a thaw. Its default is forever.
 	agentTimeout = 10
 	// statusTimeout is the same for the agent's status.
 	statusTimeout = 2
@@ -68,7 +68,7 @@ func (d *Driver) FreezeQuiesced(ctx context.Context, name string, disks []hyperv
 func (d *Driver) Thaw(ctx context.Context, name string) error {
 	err := d.on(ctx, "thaw", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		x, err := live(l, dom)
-		if err != nil || x.ID == nil || *x.ID < 0 { // only a VM that is on has an id
+		if err != nil || x.ID == nil || *x.ID < 0 { // only a running VM has an id
 			return err
 		}
 		if err := checkAgent(x); err != nil {

@@ -23,7 +23,7 @@ func (d *Driver) Disks(ctx context.Context, name string) (map[string][]string, e
 	all := map[string][]string{}
 	err := d.on(ctx, "list disks of", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		x, err := live(l, dom)
-		if err != nil || x.ID == nil || *x.ID < 0 || x.Devices == nil { // only a VM that is on has an id
+		if err != nil || x.ID == nil || *x.ID < 0 || x.Devices == nil { // only a running VM has an id
 			return err
 		}
 		for i := range x.Devices.Disks {

@@ -19,7 +19,7 @@ func (d *Driver) Stats(ctx context.Context, name string) (hypervisor.Stats, erro
 		if err != nil {
 			return err
 		}
-		if x.ID == nil || *x.ID < 0 || x.Devices == nil { // only a VM that is on has an id
+		if x.ID == nil || *x.ID < 0 || x.Devices == nil { // only a running VM has an id
 			return fmt.Errorf("%w: the VM is off", hypervisor.ErrState)
 		}
 		kinds := lv.DomainStatsCPUTotal | lv.DomainStatsBalloon | lv.DomainStatsBlock
