@@ -5,7 +5,7 @@
 // ended the fault. The test's own process serves the file system, so the test should use [Disk.Backing] to look at
 // files.
 //
-// The package needs root. It is independent of the server.
+// The package needs root. It does not depend on the server.
 package faultfs
 
 import (

@@ -39,7 +39,7 @@ func (v *Vitess) AwaitFailover(t testing.TB, shard string, old int) {
 }
 
 // RestoreReplicas waits until a shard has two current replicas, and returns how many tablets it had to replace. Vitess
-// leaves a previous primary to the operator if that primary has commits that no replica has acknowledged: either the
+// leaves a former primary to the operator if that primary has commits that no replica has acknowledged: either the
 // commits still wait, which blocks the demotion, or they have become errant GTIDs.
 func (v *Vitess) RestoreReplicas(t testing.TB, shard string) (replaced int) {
 	t.Helper()

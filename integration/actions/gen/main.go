@@ -120,7 +120,7 @@ func appendService(text []byte, files fs.FS, service string) ([]byte, error) {
 		add(a.Name, "-", "*", a.ConditionKeys)
 		for _, r := range a.ResourceTypes {
 			t, keys := types[strings.ToLower(r.Name)], r.ConditionKeys
-			if service != "ec2" { // EC2 says for each action which keys of a type apply
+			if service != "ec2" { // EC2 specifies for each action which keys of a type apply
 				keys = slices.Concat(keys, t.ConditionKeys)
 			}
 			add(a.Name, r.Name, t.ARN, keys)
