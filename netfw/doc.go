@@ -50,8 +50,8 @@
 //
 // # Out of scope
 //
-// This package knows nothing of storage, the core and hypervisors, and of AWS only what its own structs hold. The
-// caller converts its data to these structs, makes all policy decisions and assigns the addresses.
+// This package does not depend on storage, core or hypervisors, and models AWS only through its own structs. The caller
+// converts its data to these structs, makes all policy decisions and assigns the addresses.
 //
 // DESIGN.md in this directory explains the design.
 package netfw

@@ -100,9 +100,8 @@ type endpointConn struct {
 // Origin returns where the connection comes from.
 func (c *endpointConn) Origin() Origin { return c.origin }
 
-// RemoteAddr returns the guest's public address, because tenants choose their private ones. A guest without one gets
-// an address in the reserved block 100::/8 (RFC 4291) that follows from the id of its interface, and so is no other
-// client's address.
+// RemoteAddr returns the guest's public address, because tenants choose their private ones. A guest without one gets an
+// address in the reserved block 100::/8 (RFC 4291) that is derived from the id of its interface, and so is unique.
 func (c *endpointConn) RemoteAddr() net.Addr {
 	addr := c.origin.Public
 	if !addr.IsValid() {

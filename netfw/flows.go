@@ -144,7 +144,7 @@ func (n *network) local(want *Network) []netip.Addr {
 type holder struct{ network, account string }
 
 // hold records the public addresses of a network, and deletes the host's tracked connections of those that the network
-// no longer has. They would otherwise stay for up to five days, and count for nobody.
+// no longer has. They would otherwise stay for up to five days, and be charged to no account.
 func (h *Host) hold(of holder, public map[netip.Addr]bool) error {
 	lost := map[netip.Addr]bool{}
 	h.allocate.Lock()

@@ -85,7 +85,7 @@ func (l *guestLimits) forward(k guestKey, tcp bool) (leave func(), ok bool) {
 	return l.open(k)
 }
 
-// take takes tokens from a bucket that holds those of one second, and reports whether it had enough.
+// take takes tokens from a token bucket with a one-second burst, and reports whether it had enough.
 func (l *guestLimits) take(k guestKey, tokens, rate float64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

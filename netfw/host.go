@@ -46,11 +46,10 @@ type Config struct {
 	// Services lists the ports of the host that guests may reach, such as the API endpoint. All others are closed to
 	// them.
 	Services []Service
-	// Barrier returns what guests must not connect to, without Services and Hosts. Verify follows its changes. It must
-	// be quick. Nil closes only the hosts.
+	// Barrier returns the destinations that guests must not connect to, without Services and Hosts. Verify picks up its
+	// changes. It must be quick. Nil blocks only the hosts.
 	Barrier func() Barrier
-	// Firewalls describes what the Host does about the firewalls that other programs keep on the host. Empty means
-	// nothing.
+	// Firewalls selects how the Host handles other programs' firewalls on the host. Empty means that it ignores them.
 	Firewalls hostfw.Mode
 	// Isolated disconnects networks from the host and so from each other: they get no uplink.
 	Isolated bool

@@ -77,8 +77,8 @@ type Peering struct {
 	// VNI identifies the packets from other hosts to this side, and PeerVNI those to the other side. They differ from
 	// all other VNIs. 0 means that the peering is on this host alone.
 	VNI, PeerVNI int
-	// Interfaces are those of the other network. Their Host is the zero value if they are on this host. Their public
-	// names resolve to their private addresses.
+	// Interfaces belong to the other network. Their Host is the zero value if they are on this host. Their public names
+	// resolve to their private addresses.
 	Interfaces []Remote
 }
 
@@ -95,7 +95,7 @@ type Delta struct {
 type Listener struct {
 	Interface      string
 	Protocol, Port int              // TCP or UDP
-	Targets        []netip.AddrPort // get the new connections; without any, those are dropped
+	Targets        []netip.AddrPort // receive new connections; if there are none, new connections are dropped
 	BySource       bool             // the client's address chooses the target; otherwise round-robin
 	// Weights has a positive weight for each of Targets. If set, selection is weighted random instead of round-robin.
 	Weights []int
@@ -107,7 +107,7 @@ type Listener struct {
 	IdleSeconds int
 }
 
-// Balanced counts what the listeners of a load balancer have forwarded.
+// Balanced counts the traffic that the listeners of a load balancer have forwarded.
 type Balanced struct {
 	nft.Balanced
 	Active int // tracked connections that are not closed
@@ -119,12 +119,11 @@ type Findings struct {
 	// Unplugged lists the ids of the interfaces for which Connected reports false. Their guests may be starting or
 	// stopping. A guest that runs needs a new tap.
 	Unplugged []string
-	// Blocked describes which packets of guests a firewall of another program stops, and how to cure that. It may be
-	// empty.
+	// Blocked describes which guest traffic another program's firewall blocks, and how to fix that. It may be empty.
 	Blocked string
 }
 
-// Loss is something that was in effect and that another program has removed or changed.
+// Loss is applied configuration that another program has removed or changed.
 type Loss struct {
 	// Network is the id of the network whose next Apply repairs the loss. It is empty for an object of the host as a
 	// whole, which Verify repairs.
@@ -143,8 +142,8 @@ type InterfaceFlows struct {
 	Skipped bool
 }
 
-// Traffic counts what the guest of an interface has received and sent since its device was made. Bytes include the
-// headers of Ethernet. A packet that is segmented later counts once.
+// Traffic counts the traffic that the guest of an interface has received and sent since its device was created. Bytes
+// include Ethernet headers. A packet that is segmented later counts once.
 type Traffic struct {
 	BytesIn, BytesOut, PacketsIn, PacketsOut uint64
 

@@ -19,7 +19,7 @@ func (l *Listener) keeps(target netip.AddrPort) bool {
 	return keep || !named && l.KeepOthers || slices.Contains(l.Targets, target)
 }
 
-// balancing holds the listeners of a network, and what follows from them. Its maps are by the address of a load
+// balancing holds the listeners of a network, and the state derived from them. Its maps are by the address of a load
 // balancer's interface, unless they say otherwise.
 type balancing struct {
 	listeners map[netip.Addr][]Listener
@@ -164,7 +164,7 @@ func (n *network) endBalancedFlows() error {
 }
 
 // Balanced returns the counters of the load balancers of an applied network, by Interface.Balancer. It reads all
-// tracked connections of the network, and on the way ends those that have been idle for too long.
+// tracked connections of the network, and also drops those that have been idle for too long.
 func (h *Host) Balanced(networkID string) (map[string]Balanced, error) {
 	n, err := h.network(networkID, false)
 	if err != nil {

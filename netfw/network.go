@@ -27,7 +27,7 @@ type network struct {
 	ns      *link.Namespace
 	table   *nft.Table
 	ready   bool                 // the namespace is set up, and links of an earlier process have been handled
-	damaged bool                 // Verify has found a loss, so the router is to be configured again
+	damaged bool                 // Verify found missing configuration, so the router must be reconfigured
 	router  *Network             // the settings that the router was last configured with
 	plugged map[string]Interface // keyed by id, with the settings that their taps were last configured with
 	desired map[string]Interface
@@ -59,7 +59,7 @@ func newNetwork(h *Host, id string) *network {
 		services: services{viewChanged: make(chan struct{}, 1)}, balancers: map[string]*balancerGuest{}}
 }
 
-// Apply gives a network the state that want describes, and changes only what differs. If a part is invalid or fails,
+// Apply reconciles a network with the desired state want, and changes only what differs. If a part is invalid or fails,
 // Apply continues with the others and returns all errors, joined. An invalid part fails closed: it loses its previous
 // permissions.
 func (h *Host) Apply(ctx context.Context, want Network) error {
@@ -88,7 +88,7 @@ func (h *Host) Apply(ctx context.Context, want Network) error {
 	return errors.Join(invalid, n.apply(&want))
 }
 
-// disconnect takes all addresses and rules from the interfaces of a network that cannot be applied. The interfaces of
+// disconnect removes all addresses and rules from the interfaces of a network that cannot be applied. The interfaces of
 // want keep their taps, so that a later Apply can connect the guests again.
 func (h *Host) disconnect(want *Network) error {
 	n, err := h.network(want.ID, false)

@@ -34,7 +34,7 @@ type Host struct {
 	cfg     Config
 	log     *slog.Logger
 	outside *nft.Table
-	// firewalls keeps the way open through the firewalls of other programs.
+	// firewalls maintains the exceptions for guest traffic in other programs' firewalls.
 	firewalls *hostfw.Keeper
 	guests    *guestLimits
 	lock      io.Closer // lock of the prefix
@@ -82,7 +82,7 @@ type Host struct {
 }
 
 // Open checks that the process has the necessary privileges and that no other server owns the prefix, and returns a
-// Host. It changes nothing, but begins to do in the background what Config.Firewalls asks for.
+// Host. It changes nothing, but starts the background work that Config.Firewalls requests.
 func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if cfg.Prefix == "" {
 		cfg.Prefix = "au"

@@ -18,5 +18,5 @@ type Endpoint struct{ net.Listener }
 // NewEndpoint returns nil, because there are no guests.
 func NewEndpoint(EndpointConfig) *Endpoint { return nil }
 
-// Purge fails.
+// Purge always returns an error on this platform.
 func Purge(ctx context.Context, prefix, owner string) error { return ErrUnsupported }

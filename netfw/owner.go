@@ -52,8 +52,8 @@ func (h *Host) claim() (err error) {
 	return nil
 }
 
-// otherOwner names the server whose guests run in a namespace. It returns an empty string if there are no guests, or if
-// they are this server's.
+// otherOwner identifies the server whose guests run in a namespace. It returns an empty string if there are no guests,
+// or if they are this server's.
 func (h *Host) otherOwner(name string) (string, error) {
 	ns, err := link.OpenNamespace(name)
 	if errors.Is(err, fs.ErrNotExist) {

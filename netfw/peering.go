@@ -140,7 +140,7 @@ func (n *network) routeRemotePeer(p *peering) error {
 	return p.devices[1].Route(p.routes[1])
 }
 
-// objects returns what the peering has in the network's namespace.
+// objects returns the peering's kernel objects in the network's namespace.
 func (p *peering) objects() (all []link.Object) {
 	for k, name := range peeringLinks(p.ID) {
 		for a := range p.routes[k] {

@@ -86,7 +86,7 @@ func (h *Host) PrepareTap(ctx context.Context, networkID, iface string, queues i
 	return name, link.CreateTap(name, mark, n.mtu, queues > 1)
 }
 
-// removeLink removes a link that may be a tap. A nil namespace means that of the host. A tap that is retired gets a
+// removeLink removes a link that may be a tap. A nil namespace means the host's own. A tap that is retired gets a
 // random name, so that the next VM of its interface gets another tap.
 func (h *Host) removeLink(ns *link.Namespace, name string) error {
 	return link.RemoveTap(ns, name, TapName(h.cfg.Prefix, fmt.Sprintf("%016x", rand.Uint64())))

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// RouteTable decides where the packets of a subnet go that leave the subnet. The route with the longest matching prefix
-// decides, the network's blocks count as routes, and a packet that matches no route is dropped.
+// RouteTable routes the packets that leave a subnet. The route with the longest matching prefix wins, the network's
+// blocks count as routes, and a packet that matches no route is dropped.
 type RouteTable []Route
 
 // Route sends the packets for a block of addresses to a target.
@@ -25,7 +25,7 @@ type Target struct {
 // TargetKind is the kind of a route's target.
 type TargetKind uint8
 
-// The kinds of targets.
+// The target kinds.
 const (
 	// Blackhole drops the packets.
 	Blackhole TargetKind = iota

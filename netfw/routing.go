@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// routing holds the applied ACLs and routes of a network, and what follows from them.
+// routing holds the applied ACLs and routes of a network, and the state derived from them.
 type routing struct {
 	tables map[string]RouteTable // all of the network, since other hosts route to next hops on this one
 	policy nft.Policy            // policy of the subnets with interfaces on this host

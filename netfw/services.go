@@ -112,8 +112,8 @@ func (n *network) serveFamily(ipv6 bool) error {
 	return nil
 }
 
-// listenShared lets the Endpoint have a port at all addresses, and the metadata service the same port at its own. The
-// kernel prefers the socket with an address, and the firewall decides which addresses guests reach.
+// listenShared lets the Endpoint listen on a port at all addresses while the metadata service uses the same port at its
+// own address. The kernel prefers the socket with an address, and the firewall decides which addresses guests reach.
 func listenShared(ctx context.Context, at netip.Addr, port uint16) (net.Listener, error) {
 	lc := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
 		failed := c.Control(func(fd uintptr) {

@@ -13,7 +13,7 @@ import (
 type Network struct {
 	// ID is the resource id, such as vpc-0123456789abcdef0. The name of the namespace is derived from it.
 	ID string
-	// Account owns the network. The networks of an account have one share of what the host divides: tracked connections
+	// Account owns the network. The networks of an account share one allocation of host resources: tracked connections
 	// and sockets. Empty means that the network has a share of its own.
 	Account string
 	// CIDRs are the IPv4 and IPv6 blocks of the whole network, including its part on other hosts.
@@ -50,7 +50,7 @@ type Network struct {
 	VNI int
 	// Remote are the network interfaces on other hosts.
 	Remote []Remote
-	// Listeners are those of the network load balancers on this host. They must not be changed after Apply.
+	// Listeners belong to the network load balancers on this host. They must not be changed after Apply.
 	Listeners []Listener
 }
 
@@ -159,7 +159,7 @@ type Group = nft.Group
 // that matches none is dropped.
 type ACL = nft.ACL
 
-// Timeouts says for how long idle connections are tracked.
+// Timeouts specifies for how long idle connections are tracked.
 type Timeouts = nft.Timeouts
 
 // ACLEntry allows or denies the packets of a rule.

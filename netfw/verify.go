@@ -112,7 +112,7 @@ func (h *Host) verifyCluster(f *Findings, outside *hostInventory) error {
 	return errors.Join(tunnelErr, err)
 }
 
-// verify checks a network, and makes its next Apply configure again what is lost.
+// verify checks a network, and makes its next Apply restore any missing configuration.
 func (n *network) verify(f *Findings, outside *hostInventory) error {
 	if n.router == nil {
 		return nil
@@ -202,7 +202,7 @@ func (n *network) verify(f *Findings, outside *hostInventory) error {
 	return tableErr
 }
 
-// routerObjects returns what the network has in the host's namespace and in its own, besides its taps.
+// routerObjects returns the network's kernel objects in the host's namespace and in its own, besides its taps.
 func (n *network) routerObjects() (outside, inside []link.Object) {
 	if !n.host.cfg.Isolated {
 		name := uplinkName(n.host.cfg.Prefix, n.id)

@@ -62,7 +62,7 @@ func PrefixKey(a netip.Addr) netip.Addr {
 	return netip.AddrFrom16(b)
 }
 
-// Block returns the addresses that an entry of a list of addresses stands for: itself, or the prefix of a PrefixKey.
+// Block returns the range that an address list entry covers: the address itself, or the prefix of a PrefixKey.
 func Block(a netip.Addr) netip.Prefix {
 	if a.Is6() && a == PrefixKey(a) {
 		return netip.PrefixFrom(a, DelegatedBits).Masked()

@@ -2,7 +2,7 @@
 //
 // A guest gets only the addresses of its own interface. The server identifies the guest by the interface that received
 // the packet, never by the content of the packet, so no guest can get the lease of another. The server stores nothing:
-// a lease follows from the interface, and the server may be restarted at any time.
+// a lease is derived from the interface, and the server may be restarted at any time.
 //
 // The socket must be created by Listen inside the namespace of the guests' interfaces. The guests' addresses need
 // permanent neighbour entries, because a guest without an address does not reply to ARP requests. The package does not
@@ -47,7 +47,7 @@ type Options struct {
 	Domains           []string // the guest's domain, and further domains to search
 	DNS, NTP, NetBIOS []netip.Addr
 	NetBIOSNodeType   uint8
-	// PreferredLifetime is that of the IPv6 address, up to 2^31-1 seconds. 0 means 140 seconds.
+	// PreferredLifetime applies to the IPv6 address, up to 2^31-1 seconds. 0 means 140 seconds.
 	PreferredLifetime time.Duration
 }
 

@@ -4,8 +4,8 @@
 // Questions about names and addresses of the network are answered from the Zone only and never forwarded. Guests can
 // only use a limited amount of memory and time: questions beyond the limits are refused.
 //
-// The sockets must be made by Listen inside the network's namespace. Questions are forwarded from the namespace of the
-// process. The package does not know where the names come from.
+// The sockets must be made by Listen inside the network's namespace. Questions are forwarded from the process's
+// namespace. The package does not know where the names come from.
 package dns
 
 import (

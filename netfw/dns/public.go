@@ -12,7 +12,7 @@ import (
 	"golang.org/x/net/netutil"
 )
 
-// PublicNames describes the names of public addresses, ec2-A-B-C-D.DOMAIN. A name follows from its address, so every
+// PublicNames describes the names of public addresses, ec2-A-B-C-D.DOMAIN. A name is derived from its address, so every
 // address of the pool has one, whoever uses it, and the names reveal nothing about tenants.
 type PublicNames struct {
 	Domain string // in lower case, without a final dot; empty means no names
@@ -23,7 +23,7 @@ type PublicNames struct {
 	Hosted    Hosted // may be nil
 }
 
-// Client describes who asks. Network is empty for a client outside the networks.
+// Client identifies the sender of a query. Network is empty for a client outside the networks.
 type Client struct {
 	Network string
 	Addr    netip.Addr

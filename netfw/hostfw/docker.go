@@ -72,7 +72,7 @@ func sameRule(a, b string) bool {
 	return slices.Equal(essence.FindAllString(a, -1), essence.FindAllString(b, -1))
 }
 
-// openDocker leads from DOCKER-USER to a chain of the server, after the operator's own rules.
+// openDocker adds a jump from DOCKER-USER to the server's chain, after the operator's own rules.
 func (f Firewalls) openDocker(ctx context.Context) (changed bool, _ error) {
 	links, err := net.Interfaces()
 	if err != nil {
@@ -94,7 +94,8 @@ func (f Firewalls) openDocker(ctx context.Context) (changed bool, _ error) {
 			script = append(script, "-A "+f.label()+" "+rule)
 		}
 		if !slices.Contains(users, jump) {
-			before := slices.Index(append(users, "-j RETURN"), "-j RETURN") // Docker before 28 ends the chain so
+			// Docker before version 28 ends the chain with this rule
+			before := slices.Index(append(users, "-j RETURN"), "-j RETURN")
 			script = append(script, fmt.Sprintf("-I %s %d %s", dockerUser, before+1, jump))
 		}
 		if err := restore(ctx, command, script); err != nil {

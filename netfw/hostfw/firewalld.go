@@ -64,7 +64,7 @@ func (f Firewalls) openFirewalld(ctx context.Context) (changed bool, _ error) {
 	return err == nil, err
 }
 
-// write replaces the file in one step, so that no power failure leaves firewalld a part of it.
+// write replaces the file atomically, so that a power failure cannot leave it partly written.
 func (w file) write() error {
 	if err := os.MkdirAll(filepath.Dir(w.path), 0o750); err != nil {
 		return err
@@ -83,7 +83,7 @@ func (w file) write() error {
 func (f Firewalls) removeFirewalld(ctx context.Context) error {
 	removed := false
 	for _, w := range slices.Backward(f.firewalldFiles()) { // the policies refer to the zone
-		for _, suffix := range []string{"", ".new", ".old"} { // firewalld makes the last when it changes a file
+		for _, suffix := range []string{"", ".new", ".old"} { // firewalld creates the .old file when it changes a file
 			err := os.Remove(w.path + suffix)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err

@@ -4,8 +4,8 @@
 // # Guarantees
 //
 //   - Traffic is allowed only for the uplinks of one prefix, with each firewall's own tools, and only if it has rules
-//     in the namespace of the process.
-//   - Opening can be repeated, and Remove undoes it.
+//     in the process's namespace.
+//   - Opening a firewall is idempotent, and Remove undoes it.
 //   - Problems are found by sending packets, not by reading rules.
 //   - No program is run while no rule changes, unless the host uses the legacy iptables, which has no events.
 //
@@ -41,7 +41,7 @@ const (
 	Off   Mode = "off"
 )
 
-// Program is a program that keeps a firewall.
+// Program identifies software that manages a host firewall.
 type Program string
 
 // The programs that this package knows.
@@ -70,7 +70,7 @@ type Firewalls struct {
 // uplinks returns the pattern for the names of uplinks, as all three programs write it.
 func (f Firewalls) uplinks() string { return f.Prefix + "u+" }
 
-// label returns the name of what the server adds to a firewall.
+// label returns the label for the server's entries in a firewall.
 func (f Firewalls) label() string { return "aureole-" + f.Prefix }
 
 // Probe returns the ways on which packets of guests do not pass the host.
@@ -78,7 +78,7 @@ func (f Firewalls) Probe(ctx context.Context, ipv6 bool) ([]link.Way, error) {
 	return link.ProbeForwarding(ctx, f.Prefix+"u", f.Prefix, ipv6)
 }
 
-// Active returns the programs that have rules in the namespace of the process.
+// Active returns the programs that have rules in the process's namespace.
 func Active(ctx context.Context) (all []Program, _ error) {
 	rules, err := filterRules(ctx, "iptables")
 	if strings.Contains(rules, "-N "+dockerUser+"\n") {
@@ -96,7 +96,7 @@ func Active(ctx context.Context) (all []Program, _ error) {
 	return all, errors.Join(err, tableErr)
 }
 
-// open opens the way through the firewall of a program, and reports whether that has changed anything.
+// open allows guest traffic through the firewall of a program, and reports whether that has changed anything.
 func (f Firewalls) open(ctx context.Context, p Program) (changed bool, err error) {
 	switch p {
 	case Docker:
@@ -108,7 +108,8 @@ func (f Firewalls) open(ctx context.Context, p Program) (changed bool, err error
 	}
 }
 
-// Remove takes back all that a server with the prefix has added to the firewalls, whether their programs run or not.
+// Remove removes everything that a server with the prefix has added to the firewalls, whether their programs run or
+// not.
 func (f Firewalls) Remove(ctx context.Context) error {
 	return errors.Join(f.removeUFW(ctx), f.removeFirewalld(ctx), f.removeDocker(ctx))
 }

@@ -19,7 +19,7 @@ const (
 	legacyInterval = time.Minute
 )
 
-// Keeper keeps the way open, and knows whether packets pass. Its methods are safe for concurrent use.
+// Keeper maintains the firewall exceptions, and monitors whether packets pass. Its methods are safe for concurrent use.
 type Keeper struct {
 	firewalls Firewalls
 	mode      Mode
@@ -40,7 +40,7 @@ func NewKeeper(f Firewalls, mode Mode, log *slog.Logger) *Keeper {
 		failures: map[string]string{}}
 }
 
-// Changed indicates that rules of the host have changed. It does not block.
+// Changed signals that rules of the host have changed. It does not block.
 func (k *Keeper) Changed() {
 	select {
 	case k.changed <- struct{}{}:
@@ -48,7 +48,7 @@ func (k *Keeper) Changed() {
 	}
 }
 
-// UseIPv6 says whether guests have IPv6.
+// UseIPv6 sets whether guests have IPv6.
 func (k *Keeper) UseIPv6(on bool) {
 	if k.ipv6.Swap(on) != on {
 		k.Changed()
@@ -63,7 +63,7 @@ func (k *Keeper) Problem() string {
 	return ""
 }
 
-// Run makes a round at once and after each change of rules, until ctx is done.
+// Run checks the firewalls immediately and after each change of rules, until ctx is done.
 func (k *Keeper) Run(ctx context.Context) {
 	if k.mode != Open && k.mode != Check {
 		return

@@ -22,7 +22,7 @@ func (f Firewalls) ufwRules() []string {
 	return rules
 }
 
-// setUFW makes the given rules, and no others, those with the server's comment. ufw stores them. A rule that the
+// setUFW replaces the ufw rules that carry the server's comment with the given rules. ufw stores them. A rule that the
 // operator has added already stays the operator's, even if that rule denies.
 func (f Firewalls) setUFW(ctx context.Context, want []string) (changed bool, _ error) {
 	listing, err := run(ctx, "", "ufw", "show", "added")

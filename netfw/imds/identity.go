@@ -148,7 +148,7 @@ func lines(b []byte) string {
 	return out.String()
 }
 
-// document returns the identity document. Its members are in alphabetical order, except for those of products.
+// document returns the identity document. Its fields are in alphabetical order, except for the product fields.
 func (i *Instance) document() ([]byte, error) {
 	orNull := func(s string) *string {
 		if s == "" {

@@ -195,7 +195,7 @@ func (i *Instance) interfaces(t tree, m string) {
 	}
 }
 
-// document returns JSON in EC2's layout: one member per line, with a space on both sides of the colon. Some scripts
+// document returns JSON in EC2's layout: one field per line, with a space on both sides of the colon. Some scripts
 // depend on that.
 func document(v any) ([]byte, error) {
 	b, err := json.MarshalIndent(v, "", "  ")

@@ -31,8 +31,9 @@ type ProxyInterface struct {
 	MTU, PathMTU int
 }
 
-// EnsureBalancer makes a namespace, which must have its rules, a guest of the network's namespace n. A packet leaves by
-// the interface that has its source address. EnsureBalancer returns the links that take the places of the guest's taps.
+// EnsureBalancer attaches a namespace, whose rules must already be applied, like a guest to the network's namespace n.
+// A packet leaves by the interface that has its source address. EnsureBalancer returns the links that take the places
+// of the guest's taps.
 func (n *Namespace) EnsureBalancer(own *Namespace, nics []ProxyInterface) (taps []netlink.Link, _ error) {
 	var addrs []netip.Addr
 	for _, c := range nics {

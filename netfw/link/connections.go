@@ -25,7 +25,7 @@ const (
 	tcpMaxAckSet      = 0x20 // resets are compared with the last acknowledgement
 )
 
-// Connection is a tracked TCP or UDP connection, with what another host needs to continue it.
+// Connection is a tracked TCP or UDP connection, with the state that another host needs to continue it.
 type Connection struct {
 	Protocol                     uint8
 	Src, Dst, ReplySrc, ReplyDst netip.AddrPort // as in Flow
@@ -90,7 +90,7 @@ func number(attrs []byte, path ...uint16) (n uint32) {
 }
 
 // Track makes the kernel track connections that began on another host, replacing any existing entries for them. A nil
-// namespace means that of the process.
+// namespace means the process's own.
 func Track(n *Namespace, all []Connection) error {
 	var cfg netlink.Config
 	if n != nil {

@@ -65,7 +65,7 @@ func (p Packet) Target() netip.Addr {
 	return netip.AddrFrom16([16]byte(p.Payload[transportHeader:]))
 }
 
-// Data returns what follows the UDP header, or nil for ICMPv6.
+// Data returns the payload after the UDP header, or nil for ICMPv6.
 func (p Packet) Data() []byte {
 	if p.Protocol != unix.IPPROTO_UDP {
 		return nil

@@ -76,7 +76,7 @@ type FlowTable struct {
 	buf              []byte
 }
 
-// OpenFlows opens the table of a namespace. A nil namespace means that of the process. The caller closes the table.
+// OpenFlows opens the table of a namespace. A nil namespace means the process's own. The caller closes the table.
 func OpenFlows(n *Namespace) (*FlowTable, error) {
 	var cfg netlink.Config
 	if n != nil {
@@ -184,7 +184,7 @@ func errorIn(m syscall.NetlinkMessage) error {
 }
 
 // EndFlows deletes the tracked connections for which f returns true. Their packets then no longer pass as replies. A
-// nil namespace means that of the process.
+// nil namespace means the process's own.
 func (n *Namespace) EndFlows(f func(Flow) bool) error {
 	t, err := OpenFlows(n)
 	if err != nil {
@@ -203,7 +203,7 @@ func (n *Namespace) EndFlowsOf(addrs []netip.Addr, f func(Flow) bool) error {
 	if len(addrs) == 0 || n.hasNoFlows() {
 		return nil
 	}
-	if len(addrs) > few || slices.ContainsFunc(addrs, netip.Addr.Is6) { // which may stand for a prefix
+	if len(addrs) > few || slices.ContainsFunc(addrs, netip.Addr.Is6) { // an IPv6 address may represent a prefix
 		return n.EndFlows(f)
 	}
 	t, err := OpenFlows(n)
@@ -348,8 +348,8 @@ func ends(tuple []byte) (src, dst netip.Addr) {
 // for concurrent use.
 type FlowCounter struct{ *os.File }
 
-// CountFlows opens the number of tracked connections. A nil namespace means that of the process. The namespace must
-// have a rule that tracks connections. The caller closes the counter.
+// CountFlows opens the number of tracked connections. A nil namespace means the process's own. The namespace must have
+// a rule that tracks connections. The caller closes the counter.
 func CountFlows(n *Namespace) (c FlowCounter, err error) {
 	open := func() (err error) {
 		c.File, err = os.Open("/proc/sys/net/netfilter/nf_conntrack_count")

@@ -95,7 +95,7 @@ func Interfaces() ([]Interface, error) {
 	return nics, nil
 }
 
-// BorrowForwarding makes an interface forward. The caller has restricted where its packets may go.
+// BorrowForwarding enables IP forwarding on an interface. The caller has restricted where its packets may go.
 func BorrowForwarding(nic string) error { return set([]Sysctl{{forwardingPath(nic), borrowed}}) }
 
 // HasUplinks reports whether any server has a link to a network or to other hosts.
@@ -121,7 +121,7 @@ func ReturnForwarding() error {
 	return err
 }
 
-// EnsureUnreachable makes the given blocks, and no others, those with an unreachable route of a metric in the host's
+// EnsureUnreachable ensures that exactly the given blocks have an unreachable route with the given metric in the host's
 // namespace. It returns the blocks whose routes were missing.
 func EnsureUnreachable(blocks []netip.Prefix, metric int) (added []netip.Prefix, err error) {
 	have, err := netlink.RouteListFiltered(netlink.FAMILY_ALL,

@@ -21,7 +21,7 @@ type Object struct {
 // Kind is the kind of an Object.
 type Kind string
 
-// The kinds of objects.
+// The object kinds.
 const (
 	KindLink      Kind = "link" // a link that is up
 	KindAddress   Kind = "address"
@@ -52,7 +52,7 @@ func PathTo(link string, a netip.Addr) []Object {
 	return []Object{RouteTo(link, a), {KindNeighbour, link, single(neighbourOf(a))}}
 }
 
-// UplinkObjects returns what EnsureUplink creates in the namespace of the process and in the other one.
+// UplinkObjects returns the kernel objects that EnsureUplink creates in the process's namespace and in the other one.
 func UplinkObjects(outer, inner string) (outside, inside []Object) {
 	return []Object{{Kind: KindLink, Link: outer}, {KindNeighbour, outer, single(innerEnd)}},
 		[]Object{
@@ -60,7 +60,7 @@ func UplinkObjects(outer, inner string) (outside, inside []Object) {
 		}
 }
 
-// TunnelObjects returns what EnsureTunnel creates.
+// TunnelObjects returns the kernel objects that EnsureTunnel creates.
 func TunnelObjects(name string) []Object {
 	return []Object{{Kind: KindLink, Link: name}, {KindRoute, name, fromIPNet(nil)}, {Kind: KindRule}}
 }
@@ -71,7 +71,7 @@ type Inventory struct {
 	objects map[Object]bool
 }
 
-// TakeInventory reads a namespace, with one request for each kind of object. A nil namespace means that of the process.
+// TakeInventory reads a namespace, with one request for each kind of object. A nil namespace means the process's own.
 func TakeInventory(n *Namespace) (Inventory, error) {
 	h := handle(n)
 	links, linksErr := Links(n)

@@ -110,7 +110,7 @@ func hooksOf(tap netlink.Link) netlink.Qdisc {
 	}}
 }
 
-// Unlimit takes a tap from its limiter. It is not an error if the tap has none.
+// Unlimit detaches a tap from its limiter. It is not an error if the tap has none.
 func (n *Namespace) Unlimit(tap netlink.Link) error {
 	err := n.Handle.QdiscDel(hooksOf(tap))
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) {
@@ -139,7 +139,7 @@ func (n *Namespace) RemoveLimiter(l Limiter) error {
 	return errors.Join(DeleteLink(n, l.devices()[0]), DeleteLink(n, l.devices()[1]))
 }
 
-// Objects returns what Limit creates for a tap, except the filters.
+// Objects returns the kernel objects that Limit creates for a tap, except the filters.
 func (l Limiter) Objects(tap string) []Object {
 	all := []Object{{Kind: KindQdisc, Link: tap}}
 	for _, name := range l.devices() {

@@ -66,7 +66,7 @@ func makeNamespace(name string) error {
 	return mountNamespace(name, func() error { return os.NewSyscallError("unshare", unix.Unshare(unix.CLONE_NEWNET)) })
 }
 
-// mountNamespace gives a name to the namespace that enter takes its thread to.
+// mountNamespace names the namespace that enter switches its thread to, by mounting it.
 func mountNamespace(name string, enter func() error) error {
 	if err := os.MkdirAll(Dir, 0o755); err != nil {
 		return err

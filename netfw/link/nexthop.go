@@ -80,7 +80,7 @@ func (k ruleKey) rule() *netlink.Rule {
 // NextHops holds the next hops of a namespace. It is not safe for concurrent use.
 type NextHops struct {
 	handle *netlink.Handle
-	// What the kernel has. hops is nil if that is unknown.
+	// The current kernel state. hops is nil if that is unknown.
 	rules map[ruleKey]bool
 	hops  map[uint32]NextHop
 }
@@ -150,7 +150,7 @@ func (x *NextHops) AddRules(want map[uint32]NextHop, ipv6 bool) error {
 	return nil
 }
 
-// Set makes the next hops in want, by their marks, the only ones. It follows AddRules.
+// Set replaces all next hops with want, which is keyed by mark. Call it after AddRules.
 func (x *NextHops) Set(want map[uint32]NextHop, ipv6 bool) error {
 	if len(x.rules) > 0 && (x.hops == nil || !maps.Equal(x.hops, want)) {
 		// Reading the kernel takes longer the more guests the host has, so what was last set is tried first.

@@ -45,15 +45,15 @@ type Overlay struct {
 	index  int
 	source netip.Addr // source address of packets that the namespace sends itself; may be zero
 
-	// What the kernel has.
+	// The current kernel state.
 	hosts      map[netip.Addr]bool       // forwarding entries
 	neighbours map[netip.Addr]netip.Addr // address -> host
 	routes     map[netip.Addr]bool
 	blocks     map[netip.Prefix]netip.Addr // block -> next hop
 }
 
-// EnsureOverlay opens a VXLAN device, and makes it unless there is one with these settings. Its UDP socket is in the
-// namespace of the process, which is also what a nil namespace means.
+// EnsureOverlay opens a VXLAN device, and creates it unless there is one with these settings. Its UDP socket is in the
+// process's namespace, which is also what a nil namespace means.
 func EnsureOverlay(n *Namespace, name, alias string, s Segment, u Underlay) (*Overlay, error) {
 	h := handle(n)
 	l, err := Find(n, name)
@@ -91,8 +91,8 @@ func EnsureOverlay(n *Namespace, name, alias string, s Segment, u Underlay) (*Ov
 // Index returns the index of the link.
 func (o *Overlay) Index() int { return o.index }
 
-// EnsureTunnel brings up a link in the namespace of the process, and routes all packets for a UDP port to it. The
-// routing table has the number of the port.
+// EnsureTunnel brings up a link in the process's namespace, and routes all packets for a UDP port to it. The routing
+// table has the number of the port.
 func EnsureTunnel(name, alias string, port uint16) error {
 	l, err := netlink.LinkByName(name)
 	if err != nil {
@@ -123,8 +123,8 @@ func tunnelRule(port uint16) *netlink.Rule {
 	return r
 }
 
-// openToHosts brings up a link in the namespace of the process, and lets it accept packets from other hosts although
-// the routes to their sources use other links.
+// openToHosts brings up a link in the process's namespace, and lets it accept packets from other hosts although the
+// routes to their sources use other links.
 func openToHosts(l netlink.Link, alias string) error {
 	name := l.Attrs().Name
 	// The loose reverse path filter overrides a strict one of the host, but only works on a link with an address.
@@ -244,7 +244,8 @@ func prune[K comparable, V any](have map[K]V, unused func(K) bool, remove func(K
 	return nil
 }
 
-// route does not have the host as its gateway, because the address of a host may also be one of the network.
+// route returns a route. It does not use the host as its gateway, because the address of a host may also be in use
+// inside the network.
 func (o *Overlay) route(a netip.Addr) *netlink.Route {
 	r := directRoute(o.index, a)
 	r.Priority, r.Table = overlayMetric, int(o.Table)

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ProbeLinks follows the given prefixes in the names of the two links of ProbeForwarding.
+// ProbeLinks is appended to the given prefixes in the names of the two links of ProbeForwarding.
 const ProbeLinks = "probe"
 
 // passageTimeout is how long a packet may take. The kernel usually forwards it before the write returns.

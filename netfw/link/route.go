@@ -132,7 +132,7 @@ func (n *Namespace) dropAddr(l netlink.Link, a netip.Addr) error {
 	return fmt.Errorf("remove address %s: %w", a, err)
 }
 
-// EnsureLocal makes the given addresses, and no others, those of the router itself.
+// EnsureLocal sets the router's local addresses to exactly the given ones.
 func (n *Namespace) EnsureLocal(addrs []netip.Addr) error {
 	lo, err := n.Handle.LinkByName("lo")
 	if err != nil {

@@ -21,8 +21,8 @@ var RouterMAC = [6]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x01}
 // linkLocalPeer selects the neighbour entry of the other end of a tap or an uplink, which does not have that address.
 var linkLocalPeer = netip.MustParseAddr("fe80::2")
 
-// CreateTap creates a persistent tap in the namespace of the process. It is down. The alias identifies its owner.
-// A multiqueue tap can be opened only as such, and another tap only as a single queue.
+// CreateTap creates a persistent tap in the process's namespace. It is down. The alias identifies its owner. A
+// multiqueue tap can be opened only as such, and another tap only as a single queue.
 func CreateTap(name, alias string, mtu int, multiqueue bool) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = name
@@ -56,8 +56,8 @@ func IsMultiqueue(l netlink.Link) bool {
 // IsRetired reports whether a link is a tap that ends when its VM closes it.
 func IsRetired(l netlink.Link) bool { return IsMultiqueue(l) && l.(*netlink.Tuntap).NonPersist }
 
-// RemoveTap is like DeleteLink, but retires a multiqueue tap that a VM has open. Such a tap waits in the namespace of
-// the process, down and with the name retired, and the kernel deletes the tap when the VM closes its last queue.
+// RemoveTap is like DeleteLink, but retires a multiqueue tap that a VM has open. Such a tap waits in the process's
+// namespace, down and with the name retired, and the kernel deletes the tap when the VM closes its last queue.
 func RemoveTap(n *Namespace, name, retired string) error {
 	l, err := Find(n, name)
 	if err != nil || l == nil {
@@ -110,7 +110,7 @@ func endPersistence(name string) error {
 	return errors.Join(err, unix.Close(queue))
 }
 
-// DeleteLink deletes a link. It is not an error if there is none. A nil namespace means that of the process.
+// DeleteLink deletes a link. It is not an error if there is none. A nil namespace means the process's own.
 func DeleteLink(n *Namespace, name string) error {
 	h := handle(n)
 	l, err := h.LinkByName(name)
@@ -139,7 +139,7 @@ func missing(err error) bool {
 	return errors.As(err, &nf) || errors.Is(err, unix.ENODEV)
 }
 
-// Find returns a link, or nil if there is none. A nil namespace means that of the process.
+// Find returns a link, or nil if there is none. A nil namespace means the process's own.
 func Find(n *Namespace, name string) (netlink.Link, error) {
 	l, err := handle(n).LinkByName(name)
 	if missing(err) {
@@ -148,7 +148,7 @@ func Find(n *Namespace, name string) (netlink.Link, error) {
 	return l, err
 }
 
-// Links returns all links of a namespace. A nil namespace means that of the process.
+// Links returns all links of a namespace. A nil namespace means the process's own.
 func Links(n *Namespace) ([]netlink.Link, error) { return whole(handle(n).LinkList) }
 
 // whole repeats a dump that a concurrent change has interrupted. In the host's namespace that happens whenever guests
@@ -162,7 +162,7 @@ func whole[T any](dump func() ([]T, error)) ([]T, error) {
 	return dump()
 }
 
-// SetMTU sets the MTU of a link, if it differs. A nil namespace means that of the process.
+// SetMTU sets the MTU of a link, if it differs. A nil namespace means the process's own.
 func SetMTU(n *Namespace, l netlink.Link, mtu int) error {
 	if l.Attrs().MTU == mtu {
 		return nil
@@ -173,7 +173,7 @@ func SetMTU(n *Namespace, l netlink.Link, mtu int) error {
 	return nil
 }
 
-// MoveTap moves a tap from the namespace of the process to n. The tap is down afterwards.
+// MoveTap moves a tap from the process's namespace to n. The tap is down afterwards.
 func MoveTap(n *Namespace, name string) error {
 	l, err := netlink.LinkByName(name)
 	if err != nil {

@@ -19,7 +19,7 @@ type Subnet struct {
 
 // Topology describes how the host is connected, without the links and routes that this package has made.
 type Topology struct {
-	// Addresses are those of the host, with the lengths of their subnets.
+	// Addresses lists the host's addresses, with their prefix lengths.
 	Addresses []netip.Prefix
 	// Routers are the next hops of the host's routes.
 	Routers []netip.Addr

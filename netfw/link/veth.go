@@ -75,8 +75,8 @@ type NATGateway struct {
 	MTU, PathMTU int
 }
 
-// EnsureNATGateway makes a namespace, which must have its rules, a guest of the network's namespace n. It returns the
-// link that replaces the guest's tap.
+// EnsureNATGateway attaches a namespace, whose rules must already be applied, like a guest to the network's namespace
+// n. It returns the link that replaces the guest's tap.
 func (n *Namespace) EnsureNATGateway(own *Namespace, g NATGateway) (netlink.Link, error) {
 	err := errors.Join(own.EnsureName(), own.EnsureRouter(), own.EnsureLocal(g.Addrs), own.Do(func() error {
 		return set([]Sysctl{
@@ -98,7 +98,7 @@ func (n *Namespace) EnsureNATGateway(own *Namespace, g NATGateway) (netlink.Link
 		own.Handle.RouteReplace(&route))
 }
 
-// NATGatewayObjects returns what EnsureNATGateway creates in the gateway's own namespace.
+// NATGatewayObjects returns the kernel objects that EnsureNATGateway creates in the gateway's own namespace.
 func NATGatewayObjects(name string) []Object {
 	_, inside := UplinkObjects("", name)
 	return inside

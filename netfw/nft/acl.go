@@ -49,7 +49,7 @@ func compileEntries(entries []ACLEntry, ingress bool, reject string) (rules []ru
 	return append(rules, verdict("all else", goTo(reject), one(&expr.Counter{})))
 }
 
-// allowsTCP reports what the rules of compileEntries decide for a TCP packet to a port.
+// allowsTCP reports whether the rules from compileEntries allow a TCP packet to a port.
 func allowsTCP(entries []ACLEntry, peer netip.Addr, port uint16) bool {
 	for _, e := range entries {
 		if e.CIDR.Contains(peer) &&

@@ -53,8 +53,8 @@ const (
 // Sets of conntrack marks.
 const (
 	lbRemote  = "balanced_elsewhere"
-	lbPackets = "balanced_packets" // its elements count
-	lbFlows   = "balanced_flows"   // its elements count
+	lbPackets = "balanced_packets" // each element has a counter
+	lbFlows   = "balanced_flows"   // each element has a counter
 )
 
 func balancerChain(set, id string) string { return set[len(balancerMaps):][:1] + "_" + id }
@@ -92,7 +92,7 @@ func fromBalancer() match {
 	})
 }
 
-// addBalancing adds to the base of a table what all its load balancers share.
+// addBalancing adds the rules that all load balancers share to a table's base.
 func (u *desiredObjects) addBalancing(slots int) {
 	for _, name := range []string{lbAdmit, lbChoose, lbNextHop, lbForward, lbRemote, lbPackets, lbFlows} {
 		u.sets = append(u.sets, object{inet, name})
@@ -311,9 +311,9 @@ func (t *Table) Balanced() (map[netip.Addr]Balanced, error) {
 	return all, nil
 }
 
-// ApplyProxy gives the table the rules for the namespace of a load balancer's proxy, which may begin connections only
-// to the blocks of its network, and not to the resolver there. The rules track no connections: a process without raw
-// sockets cannot begin a connection other than by a SYN.
+// ApplyProxy installs the rules for the namespace of a load balancer's proxy, which may begin connections only to the
+// blocks of its network, and not to the resolver there. The rules track no connections: a process without raw sockets
+// cannot begin a connection other than by a SYN.
 func (t *Table) ApplyProxy(blocks []netip.Prefix, resolver netip.Addr) error {
 	const syn, ack = 0x02, 0x10
 	begin := []rule{drops("to the resolver "+resolver.String(), within(netip.PrefixFrom(resolver, 32), false))}

@@ -163,7 +163,7 @@ func forwardChains(slots int) []chain {
 
 // senderChains returns the chains that return if the sender of a packet may begin a connection with it.
 func senderChains(f Firewall, slots int) []chain {
-	// Groups and ACLs would take the sender of such a packet for the owner of the address. And the entry that the
+	// Groups and ACLs would mistake the sender of such a packet for the owner of the address. And the entry that the
 	// packet creates would let "replies" pass the owner's groups.
 	sources := []rule{verdict("one of @"+routers, returnVerdict(), interfaceIn(expr.MetaKeyIIFNAME, routers))}
 	for _, p := range f.Blocks {

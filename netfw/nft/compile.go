@@ -241,7 +241,8 @@ func member(group string, a netip.Addr) element {
 	return element{memberSet(group, a.Is4()), string(a.AsSlice()), ""}
 }
 
-// compileGroup returns what a group needs: a chain of rules for each direction, and the sets of members.
+// compileGroup returns the nftables objects for a security group: a chain of rules for each direction, and the sets of
+// members.
 func compileGroup(g Group) desiredObjects {
 	u := desiredObjects{sets: []object{memberSet(g.ID, true), memberSet(g.ID, false)}}
 	u.chains = []chain{

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Events tells of the transactions that any program commits to nftables in the namespace of the process.
+// Events reports the transactions that any program commits to nftables in the process's namespace.
 type Events struct{ conn *socket.Conn }
 
-// Subscribe begins to collect events. The caller closes the result.
+// Subscribe starts to collect events. The caller closes the result.
 func Subscribe() (*Events, error) {
 	conn, err := socket.Socket(unix.AF_NETLINK, unix.SOCK_RAW, unix.NETLINK_NETFILTER, "nftables", nil)
 	if err == nil {

@@ -137,8 +137,8 @@ func parseFlow(key []byte) (f Flow, flags uint8) {
 	return f, flags
 }
 
-// Flows returns what was counted for the taps with FlowLog since the last call, also that of an earlier process.
-// skipped lists the taps with packets that were not counted, because MaxFlows was reached.
+// Flows returns the flow counts for the taps with FlowLog since the last call, including those left by an earlier
+// process. skipped lists the taps with packets that were not counted, because MaxFlows was reached.
 func (t *Table) Flows() (flows []Flow, skipped []string, _ error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -45,9 +45,9 @@ func overLimit(key expr.MetaKey) rule {
 	})
 }
 
-// SetFull lets no connection begin from or to the given interfaces, and no others: taps in a network's table, uplinks
-// in the host's. It does nothing before the table's rules are applied. The setting ends when the table is read from the
-// kernel again, as by the next process.
+// SetFull blocks new connections from and to exactly the given interfaces: taps in a network's table, uplinks in the
+// host's. It does nothing before the table's rules are applied. The setting ends when the table is read from the kernel
+// again, as by the next process.
 func (t *Table) SetFull(interfaces []string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

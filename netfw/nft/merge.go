@@ -96,7 +96,7 @@ func (s *spanSet) add(conn *nftables.Conn, table *nftables.Table, id uint32) err
 	}
 	s.lookup.SetID, s.lookup.SetName = set.ID, set.Name
 	err := conn.AddSet(set, nil)
-	set.Anonymous = false // or the library refuses; the kernel takes elements until a rule uses the set
+	set.Anonymous = false // otherwise the library rejects it; the kernel accepts elements until a rule uses the set
 	elements := s.elements()
 	for len(elements) > 0 && err == nil {
 		n := min(len(elements), 2*maxSpans)
@@ -111,7 +111,7 @@ func (s *spanSet) add(conn *nftables.Conn, table *nftables.Table, id uint32) err
 // maxSpans is the maximum number of spans in one message. The elements must fit into one netlink attribute of 64 KiB.
 const maxSpans = 400
 
-// service is what a rule allows, without the peer.
+// service is the protocol and ports that a rule allows, without the peer.
 type service struct {
 	protocol int
 	from, to int    // ICMP type and code

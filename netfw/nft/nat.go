@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ApplyNAT gives the table the rules for the namespace of a NAT gateway, which has the given IPv4 addresses. As in AWS,
-// the gateway forwards TCP, UDP and ICMP, from its ports 1024 to 65535, and accepts nothing for itself.
+// ApplyNAT installs the rules for the namespace of a NAT gateway, which has the given IPv4 addresses. As in AWS, the
+// gateway forwards TCP, UDP and ICMP, from its ports 1024 to 65535, and accepts nothing for itself.
 func (t *Table) ApplyNAT(addrs []netip.Addr) error {
 	var translate []rule
 	for k, a := range addrs {

@@ -85,7 +85,7 @@ func bitwise(mask, xor []byte) expr.Any {
 	return &expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: uint32(len(mask)), Mask: mask, Xor: xor}
 }
 
-// addOffloading adds to the base of a table what the offloaded connections of some gateways need.
+// addOffloading adds the rules for the given gateways' offloaded connections to a table's base.
 func (u *desiredObjects) addOffloading(addrs []gatewayAddr, blocks []netip.Prefix) {
 	var out, in []rule
 	for k, a := range addrs {
@@ -231,7 +231,7 @@ func (t *Table) Offload(c NATConnection, prepare func() error) (bool, error) {
 	return true, nil
 }
 
-// mayOffload makes the decisions that the chains make for each packet of a known connection.
+// mayOffload evaluates the same rules that the chains apply to each packet of an established connection.
 func (p *Policy) mayOffload(c NATConnection, guest, gateway *Tap) bool {
 	inner, outer := p.Subnets[guest.Subnet], p.Subnets[gateway.Subnet]
 	return !guest.FlowLog && !gateway.FlowLog && gateway.AnySource && inner.CIDR.IsValid() && outer.CIDR.IsValid() &&

@@ -76,7 +76,7 @@ const masqueradeMark = 0x08000000
 // named matches packets whose interface name begins with a prefix.
 func named(key expr.MetaKey, prefix string) match { return match{loadMeta(key), equal([]byte(prefix))} }
 
-// ApplyOutside gives the table the rules for the host's own namespace.
+// ApplyOutside installs the rules for the host's own namespace.
 func (t *Table) ApplyOutside(o Outside) error { return t.applyOwned(compileOutside(o)) }
 
 func compileOutside(o Outside) desiredObjects {

@@ -24,8 +24,8 @@ const (
 	Owned = flagOwner | flagPersist
 )
 
-// NewOfHost returns a Table in the namespace of the process. ApplyOutside gives the table the flags, unless the kernel
-// does not know them. NewOfHost changes nothing.
+// NewOfHost returns a Table in the process's namespace. ApplyOutside gives the table the flags, unless the kernel does
+// not know them. NewOfHost changes nothing.
 func NewOfHost(name string, flags Flags) *Table {
 	t := New(name, 0)
 	t.mu.flags = flags

@@ -11,7 +11,7 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// Policy holds what applies to packets by their subnets. Its slices must not be changed after Apply.
+// Policy holds the per-subnet packet rules. Its slices must not be changed after Apply.
 type Policy struct {
 	// Subnets must include those of the taps, by their ids.
 	Subnets map[string]Subnet

@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
-// This file has what other packages use on every system. The rest of the package needs Linux.
+// This file holds the types that other packages use on every platform. The rest of the package needs Linux.
 
 // Any means all protocols, all ICMP types or all ICMP codes.
 const Any = constraint.Any
@@ -127,18 +127,19 @@ type Flow struct {
 	Src, Dst          netip.AddrPort // the ports are 0 except for TCP and UDP
 	// TCPFlags has FIN, SYN and RST of all packets, and ACK if it came with SYN.
 	TCPFlags uint8
-	// Packets counts a segment that a network interface is to divide as one packet. Bytes includes IP headers.
+	// Packets counts a segment that the NIC will split as one packet. Bytes includes IP headers.
 	Packets, Bytes uint64
 }
 
-// Balanced counts what an interface of a load balancer has forwarded in both directions since it came to the host.
+// Balanced counts the traffic that an interface of a load balancer has forwarded in both directions since it came to
+// the host.
 type Balanced struct{ Flows, Packets, Bytes uint64 }
 
-// NATCounters counts what a NAT gateway has done. Bytes include the headers of IP.
+// NATCounters holds a NAT gateway's traffic counters. Bytes include IP headers.
 type NATCounters struct {
 	Packets, Bytes           uint64 // forwarded from the side that began the connection
 	ReplyPackets, ReplyBytes uint64 // forwarded to that side
-	Attempts                 uint64 // to begin a connection
+	Attempts                 uint64 // connection attempts
 	Dropped                  uint64 // packets
 }
 

@@ -72,7 +72,7 @@ func Open(c Config, setUp func() error) (*Tunnel, error) {
 	return &Tunnel{c.Port, e}, nil
 }
 
-// SetPeers makes exactly the given hosts the peers. Sessions with unchanged peers continue.
+// SetPeers replaces the set of peers with the given hosts. Sessions with unchanged peers continue.
 func (t *Tunnel) SetPeers(hosts map[netip.Addr]PublicKey) error {
 	have, err := t.engine.peers()
 	if err != nil {
