@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// imageName names no registry of somebody else, so a missing image is never pulled from there.
+	// imageName refers to no third-party registry, so a missing image is never pulled from there.
 	imageName = "localhost/aureole:latest"
 	// imageUser is the number that images without a distribution use for their unprivileged user.
 	imageUser = 65532

@@ -1,5 +1,5 @@
-// Command packaging turns built programs into archives, lists of their parts, Debian and RPM packages, and container
-// images. build.sh builds the programs and runs this command.
+// Command packaging turns built binaries into archives, software bills of materials, Debian and RPM packages, and
+// container images. build.sh builds the binaries and runs this command.
 //
 // Equal inputs give equal bytes: no time, owner or mode comes from the machine. The command is a module of its own, so
 // that the server does not depend on its libraries.
@@ -19,7 +19,7 @@ import (
 	"time"
 )
 
-// release is what all files of one target are made from.
+// release holds the inputs for all release artifacts of one target.
 type release struct {
 	source string // the repository
 	built  string // has manual/, console.json, and aureole and modules in SYSTEM/ARCH for each target
