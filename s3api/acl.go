@@ -18,7 +18,7 @@ func cannedBucketACL(v string) bool {
 	return false
 }
 
-// currentACLName replaces the previous name of aws-exec-read.
+// currentACLName replaces the former name of aws-exec-read.
 func currentACLName(v string) string {
 	return strings.Replace(v, "ec2-bundle-read", "aws-exec-read", 1)
 }

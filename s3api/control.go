@@ -9,7 +9,7 @@ import (
 )
 
 // S3 Control is the S3 API for accounts. Its requests have paths of their own, and may have the account in front of the
-// host name. Neither names a bucket. This server implements the tags of buckets, which Terraform's provider reads and
+// host name. Neither names a bucket. This server implements the bucket tags, which Terraform's provider reads and
 // writes with this API, and the public access block of the account. Errors are enclosed in an additional element.
 const (
 	controlPrefix  = "/v20180820/"

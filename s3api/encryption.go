@@ -119,7 +119,7 @@ func (r *request) customerKeyForRead() (*object.CustomerKey, error) {
 	return r.customerKey(customerPrefix)
 }
 
-// customerKey returns the key for SSE-C in the headers with a prefix; nil if there is none.
+// customerKey returns the key for SSE-C in the headers with the given prefix; nil if there is none.
 func (r *request) customerKey(prefix string) (*object.CustomerKey, error) {
 	if !r.encrypts {
 		return nil, nil

@@ -76,7 +76,7 @@ func decodeMeta(v string) string {
 	if utf8.ValidString(v) {
 		return v
 	}
-	// the value is not UTF-8, so read it as ISO 8859-1, the previous encoding of HTTP headers
+	// the value is not UTF-8, so read it as ISO 8859-1, the former encoding of HTTP headers
 	runes := make([]rune, 0, len(v))
 	for i := range len(v) {
 		runes = append(runes, rune(v[i]))
