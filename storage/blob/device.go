@@ -175,7 +175,7 @@ func (d *Device) segmentPath(n uint32) string {
 
 func (d *Device) openSegment(n uint32) (vfs.File, error) { return d.fs.Open(d.segmentPath(n)) }
 
-// segment returns the segment with a number; nil if there is none.
+// segment returns the segment with the given number; nil if there is none.
 func (d *Device) segment(n uint32) *segment {
 	d.segs.RLock()
 	defer d.segs.RUnlock()

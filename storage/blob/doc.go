@@ -21,5 +21,5 @@
 //
 // # Dependencies
 //
-// The package is independent of placement, replicas, or what a blob is for. Back references are opaque bytes.
+// The package does not depend on placement, replicas, or what a blob is for. Back references are opaque bytes.
 package blob

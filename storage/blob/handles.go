@@ -125,7 +125,7 @@ func (c *handles) forget(h *handle) {
 	}
 }
 
-// remove forgets the handle of a segment whose file was removed.
+// remove drops the handle of a segment whose file was removed.
 func (c *handles) remove(n uint32) {
 	c.opening.Lock()
 	defer c.opening.Unlock()

@@ -125,7 +125,7 @@ func (r *Reader) ReadAt(p []byte, off int64) (int, error) {
 
 // WriteRange writes n bytes of the blob to w, beginning at off, or fewer if the blob ends before. It writes only
 // verified data. It returns how many bytes were written, so that the caller can continue with another replica. If the
-// replica is damaged, the error is a *CorruptError; an error of w is returned unchanged.
+// replica is damaged, the error is a *CorruptError; an error from w is returned unchanged.
 func (r *Reader) WriteRange(ctx context.Context, w io.Writer, off, n int64) (int64, error) {
 	if off < 0 || n < 0 || off > r.place.size {
 		return 0, fmt.Errorf("blob: range %d+%d of %d bytes", off, n, r.place.size)

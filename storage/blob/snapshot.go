@@ -15,7 +15,7 @@ var ErrReadOnly = errors.New("blob: snapshot is read-only")
 
 func (d *Device) snapshotDir() string { return d.fs.PathJoin(d.opts.Dir, "snapshots") }
 
-// Hold prevents that blobs of a device are removed: deletions, quarantines and the removal of segment files block until
+// Hold prevents the removal of a device's blobs: deletions, quarantines and the removal of segment files block until
 // Release. It is for taking a consistent snapshot of several devices and of the records that refer to their blobs, and
 // should be short.
 type Hold struct {

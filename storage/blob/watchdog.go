@@ -147,7 +147,7 @@ func (d *Device) run(a access, work func() error, abandoned func()) error {
 	return err
 }
 
-// SetOnlyDevice says whether requests have no other device to go to. If so, methods wait for the disk as long as it
+// SetOnlyDevice sets whether requests have no other device to go to. If so, methods wait for the disk as long as it
 // takes. Err and Usage still report overdue calls.
 func (d *Device) SetOnlyDevice(only bool) { d.onlyDevice.Store(only) }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// watchedFS shows all calls of a device and of its index to the device's watchdogs.
+// watchedFS reports all calls of a device and of its index to the device's watchdogs.
 type watchedFS struct {
 	vfs.FS
 	d *Device

@@ -128,7 +128,7 @@ func (d *Device) writers() int {
 	return len(d.writing.names)
 }
 
-// newWriter begins a region in the buffer. It does not retain the back reference.
+// newWriter starts a region in the buffer. It does not retain the back reference.
 func (d *Device) newWriter(h header) (*Writer, error) {
 	w := &Writer{d: d, head: h, region: h.region(), seed: blockSeed(h.name())}
 	if w.region+pageSize > d.opts.SegmentSize {

@@ -48,7 +48,7 @@ func newDevice(d Device) *device {
 	return &device{id: d.ID(), dev: d, remote: remote, local: local, idle: make(chan struct{})}
 }
 
-// acquire begins a use of the device. It returns false if the device is being removed. Otherwise the caller must call
+// acquire starts a use of the device. It returns false if the device is being removed. Otherwise the caller must call
 // release.
 func (d *device) acquire() bool {
 	d.uses.Add(1)

@@ -28,7 +28,7 @@ type Config struct {
 	Logger       *slog.Logger // nil discards all messages
 }
 
-// DefaultConfig returns a configuration that suits all kinds of disks.
+// DefaultConfig returns a configuration that suits all disk kinds.
 func DefaultConfig() Config {
 	return Config{SuspectFor: 30 * time.Second, StallTimeout: 10 * time.Second}
 }

@@ -85,7 +85,7 @@ func (s *sink) WritePipe(fd, n int) (int, error) {
 }
 
 // WriteRange writes n bytes of the blob to w, beginning at off, and returns how many were written. If a replica is
-// missing or damaged, or its device has an I/O error, it continues with the next one. An error of w is returned
+// missing or damaged, or its device has an I/O error, it continues with the next one. An error from w is returned
 // unchanged.
 func (r *Reader) WriteRange(ctx context.Context, w io.Writer, off, n int64) (int64, error) {
 	if r.closed {

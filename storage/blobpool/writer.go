@@ -139,7 +139,7 @@ func (w *Writer) start(ctx context.Context, v *view) error {
 	return w.failure(ctx, n, errs)
 }
 
-// open begins a replica or a fragment on a device, which is nil if it is not attached.
+// open starts a replica or a fragment on a device, which is nil if it is not attached.
 func (w *Writer) open(ctx context.Context, d *device, ref blobref.Ref) error {
 	if d == nil || !d.acquire() {
 		return fmt.Errorf("%w: the device is not attached", ErrUnavailable)

@@ -96,7 +96,7 @@ func (n *Node) announce(ctx context.Context) {
 	}
 }
 
-// handleJoins admits new nodes, and takes the addresses of the others.
+// handleJoins admits new nodes, and accepts address updates from existing ones.
 func (n *Node) handleJoins() {
 	n.HandleRestricted(peer.Join, peer.Rule{Name: "join", MaxRequest: 64 << 10, Rate: 2, Parallel: 1}, n.serveJoin)
 }

@@ -41,7 +41,7 @@ type Config struct {
 	Shares        share.Rules
 	HeartbeatRows string
 	NewGuard      NewGuard // may be nil
-	// MasterKeys returns the versions of the master key for a new node, including all that were committed before.
+	// MasterKeys returns the master key versions for a new node, including all that were committed before.
 	MasterKeys func(context.Context) ([][]byte, error)
 	Peers      []string // further addresses at which nodes that do not respond are looked for; see moved.go
 	Disk       Disk     // if it is nil, a damaged store is not replaced
@@ -50,7 +50,7 @@ type Config struct {
 	// and the metadata store must then be closed and opened again, and Resume fetches the metadata store from the other
 	// nodes.
 	Damaged func()
-	// OpenLog opens the metadata store for the logs. If empty is set, it removes an existing one first.
+	// OpenLog opens the key-value store for the logs. If empty is set, it removes an existing one first.
 	OpenLog func(empty bool) (*local.Store, error)
 	// Founded records durably that this server is a cluster node from now on.
 	Founded func() error

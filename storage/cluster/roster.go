@@ -173,7 +173,7 @@ func (r *Roster) roles() (all []replicated.NodeInfo) {
 
 // put adds a node under a name that is free, or updates a node's self-reported details.
 func (r *Roster) put(m NodeInfo) error {
-	// Nodes that have swapped their addresses report them sequentially.
+	// Nodes that have swapped their addresses report them one after the other.
 	if other := r.Find(m.Address); other != nil && r.Find(m.ID) == nil {
 		return fmt.Errorf("%w: node %s has the address %s; if that node is lost, first run "+
 			`"aureole cluster remove --force %[2]s" on another node`, ErrRefused, other.Name, m.Address)

@@ -115,7 +115,7 @@ func (s *stored) scan(prefix string, each func(kv.Iterator)) {
 	s.err = errors.Join(s.err, it.Close())
 }
 
-// readHosts reads all rows of nodes. It decodes only those that differ from known.
+// readHosts reads all node rows. It decodes only those that differ from known.
 func (s *stored) readHosts(known map[string]hostRecord) {
 	s.whole, s.hosts = true, make(map[string]hostRecord, s.hostCount)
 	s.scan(hostPrefix, func(it kv.Iterator) {

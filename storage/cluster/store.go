@@ -194,7 +194,7 @@ func (s *Store) Track(sub *kv.Subscription, on bool) {
 	s.caches.Store(&all)
 }
 
-// CatchUp returns once the caches include every commit of the control shard before the call. Every request begins with
+// CatchUp returns once the caches include every control shard commit before the call. Every request begins with
 // CatchUp, so that an access key that was deleted through another node is refused here. A single server waits too, or a
 // client that has seen an instance terminated could still find that instance's interface.
 func (s *Store) CatchUp(ctx context.Context) error {

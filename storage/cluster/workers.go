@@ -38,7 +38,7 @@ type jobCall struct {
 	store kv.Store
 }
 
-// Assigned implements kv.Assigned. outer is the metadata store that the job uses: s, or s with external index shards.
+// Assigned implements kv.Assigned. outer is the kv.Store that the job uses: s, or s with external index shards.
 func (s *Store) Assigned(ctx context.Context, outer kv.Store) ([]kv.Shard, error) {
 	s.lastJob.Store(&jobCall{time.Now(), outer})
 	all := kv.IndexShards(outer)

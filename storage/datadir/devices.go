@@ -58,7 +58,7 @@ type Devices struct {
 
 	dir        *Dir
 	cfg        DevicesConfig
-	openErrors sync.Map   // by device id, why the device could not be opened
+	openErrors sync.Map   // keyed by device id, why the device could not be opened
 	awaited    sync.Map   // the ids of the devices that are opened when their disks work
 	changing   lock.Mutex // serializes Add and Replace
 

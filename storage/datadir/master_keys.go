@@ -12,8 +12,8 @@ import (
 	"slices"
 )
 
-// masterKeyFile has every version of the master key that this node has seen, one in hex on each line, the oldest first.
-// Lines are only ever added, so the newest file opens every backup. The metadata store says which key is in use.
+// masterKeyFile has every master key version that this node has seen, one in hex on each line, the oldest first. Lines
+// are only ever added, so the newest file opens every backup. The metadata store says which key is in use.
 const masterKeyFile = "node.key"
 
 const masterKeySize = 32
@@ -87,7 +87,7 @@ func linesOfMasterKeys(text []byte) (lines [][]byte) {
 	return lines
 }
 
-// MasterKeys returns the versions of the master key in a directory that may be in use.
+// MasterKeys returns the master key versions in a directory that may be in use.
 func (s Secrets) MasterKeys(path string) ([][]byte, error) { return s.readMasterKeys(path, false) }
 
 func (s Secrets) readMasterKeys(path string, repair bool) ([][]byte, error) {
@@ -119,7 +119,7 @@ func (d *Dir) writeMasterKeys(keys [][]byte) error {
 	return d.save(func(path string) error { return writeWithCopy(filepath.Join(path, masterKeyFile), text, 0o600) })
 }
 
-// NodeKey returns the first version of the master key. It generates that key on the first start.
+// NodeKey returns the first master key version. It generates that key on the first start.
 func (d *Dir) NodeKey() ([]byte, error) {
 	keys, err := d.readMasterKeys(true)
 	switch {
@@ -136,10 +136,10 @@ func (d *Dir) NodeKey() ([]byte, error) {
 	return key, d.writeMasterKeys([][]byte{key})
 }
 
-// MasterKeys returns the versions of the master key.
+// MasterKeys returns the master key versions.
 func (s *Store) MasterKeys() ([][]byte, error) { return s.dir.readMasterKeys(false) }
 
-// MergeMasterKeys adds the versions of the master key that only another directory has, and returns all versions.
+// MergeMasterKeys adds the master key versions that only another directory has, and returns all versions.
 func (d *Dir) MergeMasterKeys(other string) ([][]byte, error) {
 	keys, err := d.readMasterKeys(false)
 	if err != nil {
@@ -151,8 +151,8 @@ func (d *Dir) MergeMasterKeys(other string) ([][]byte, error) {
 	return keys, d.writeMasterKeys(keys)
 }
 
-// SaveMasterKeys replaces the versions of the master key. If the metadata store has several copies, the keys are
-// durable in at least two directories.
+// SaveMasterKeys replaces the master key versions. If the metadata store has several copies, the keys are durable in at
+// least two directories.
 func (s *Store) SaveMasterKeys(keys [][]byte) error {
 	err := s.dir.writeMasterKeys(keys)
 	if c := s.Copies(); err == nil && c.Keys < min(c.Store, 2) {

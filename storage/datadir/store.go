@@ -149,7 +149,7 @@ func (s *Store) logConfig(shards int, mustExist bool) local.Config {
 	return c
 }
 
-// OpenLog opens the metadata store for the replicated logs of a node. If empty is set, it removes an existing one
+// OpenLog opens the key-value store for the replicated logs of a node. If empty is set, it removes an existing one
 // first.
 func (s *Store) OpenLog(empty bool) (*local.Store, error) {
 	c := s.logConfig(s.KV.Shards(), !empty && s.dir.Started() && !exists(s.dir.Log()+damagedSuffix))

@@ -257,7 +257,7 @@ func (s *Store) attach(ctx context.Context, path string) bool {
 	return err == nil
 }
 
-// Copies says on how many disks of this server the metadata store and the keys were last seen to be up to date.
+// Copies specifies on how many disks of this server the metadata store and the keys were last seen to be up to date.
 type Copies struct {
 	Store, Keys int
 	Wanted      int

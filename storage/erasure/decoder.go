@@ -43,12 +43,12 @@ func (c *Codec) NewDecoder(sources []Source) *Decoder {
 	return d
 }
 
-// Expect announces that n bytes from offset off on will be read in order. All these reads then share one call of each
-// source.
+// Expect announces that n bytes from offset off on will be read in order. All these reads then share one streaming read
+// per source.
 func (d *Decoder) Expect(off, n int64) { d.from, d.to = off, min(off+n, d.fragment.Blob().Size) }
 
 // WriteRange writes n bytes of the blob to w, beginning at off, or fewer if the blob ends before. It returns how many
-// bytes were written. An error of w is returned unchanged. If ctx is done during the call, all later reads fail.
+// bytes were written. An error from w is returned unchanged. If ctx is done during the call, all later reads fail.
 func (d *Decoder) WriteRange(ctx context.Context, w io.Writer, off, n int64) (done int64, err error) {
 	if off < 0 {
 		return 0, fmt.Errorf("erasure: read at %d", off)
@@ -84,7 +84,7 @@ func (d *Decoder) ReadAt(p []byte, off int64) (int, error) {
 	return int(n), err
 }
 
-// WriteFragment writes the fragment with an index to w. Errors are as for WriteRange.
+// WriteFragment writes the fragment with the given index to w. Errors are as for WriteRange.
 func (d *Decoder) WriteFragment(ctx context.Context, w io.Writer, index int) (err error) {
 	defer context.AfterFunc(ctx, d.cancel)()
 	defer clear(d.cells)

@@ -85,7 +85,7 @@ type follower struct {
 	applied kv.Index
 }
 
-// start begins to watch the shard. If start succeeds, the caller must close f.watcher.
+// start starts to watch the shard. If start succeeds, the caller must close f.watcher.
 func (f *follower) start(ctx context.Context) (err error) {
 	f.cursor = firstKey
 	for range 10 { // the first watch of a shard may be refused: see kv.Store

@@ -20,7 +20,7 @@ const firstKey, endKey = "\x01", "\xff"
 // The values of a marker.
 const (
 	markerFrozen = "frozen" // reads continue and commits wait; any node may remove this marker
-	markerMoved  = "moved"  // for ever
+	markerMoved  = "moved"  // forever
 )
 
 // maxFreeze is how long a commit waits for a cutover before it assumes that the migrating node has died.

@@ -156,7 +156,7 @@ func (s *Store) recordHeads(ctx context.Context, db Database) error {
 			return err
 		}
 		for shard := range heads {
-			// The head of a deposed primary may be too high, and the shard would then be refused for ever.
+			// The head of a deposed primary may be too high, and the shard would then be refused forever.
 			if heads[shard] > recorded[shard] {
 				if heads[shard], err = db.Head(ctx, kv.Shard(shard)); err != nil {
 					return err

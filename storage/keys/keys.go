@@ -21,7 +21,7 @@
 //
 // # Out of scope
 //
-// The package is independent of records: the owner of a key space decides what its tuples mean.
+// The package does not depend on records: the owner of a key space decides what its tuples mean.
 package keys
 
 import (

@@ -48,7 +48,7 @@ type Cond struct {
 // OpKind is the kind of an operation.
 type OpKind uint8
 
-// The kinds of operations.
+// The operation kinds.
 const (
 	OpPut         OpKind = iota + 1 // set the key to Value
 	OpDelete                        // delete the key; no error if it does not exist

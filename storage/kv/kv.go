@@ -28,7 +28,7 @@ import (
 	"fmt"
 )
 
-// Shard is the number of a shard. Shard 0 is the control shard; 1 to N are the index shards with the rows of objects.
+// Shard is the number of a shard. Shard 0 is the control shard; 1 to N are the index shards with the object rows.
 type Shard uint16
 
 // Control is the control shard. It holds accounts, bucket names, the ring and everything of EC2.

@@ -8,8 +8,8 @@ import "context"
 type Share interface {
 	// Node returns the id of the node.
 	Node() string
-	// Covers reports whether the rows with a prefix are divided into shares. Who follows such rows must list them with
-	// List, because the changes of the others are not reported.
+	// Covers reports whether the rows with the given prefix are divided into shares. Who follows such rows must list
+	// them with List, because the changes of the others are not reported.
 	Covers(prefix string) bool
 	// Sync returns an index that includes every commit before the call, once watchers can get the events up to it.
 	// Under AllowStale, the index may come from the local copy.
@@ -18,8 +18,8 @@ type Share interface {
 	Index() Index
 	// View calls Sync and returns a snapshot of the rows whose values the copy keeps.
 	View(ctx context.Context) (View, error)
-	// List is like View, but the snapshot has all rows of the share with a prefix. A row with the revision 0 is a
-	// summary of the stored row.
+	// List is like View, but the snapshot has all rows of the share with the given prefix. A row with the revision 0 is
+	// a summary of the stored row.
 	List(ctx context.Context, prefix string) (View, error)
 	// Watch returns a watcher that need not report rows which the Share does not cover. It outlasts any break.
 	Watch(from Index) (Watcher, error)

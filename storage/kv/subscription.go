@@ -41,7 +41,7 @@ type Subscription struct {
 // Applied returns the last commit that List or Apply has seen for sure.
 func (s *Subscription) Applied() Index { return Index(s.applied.Load()) }
 
-// Start begins the watch and calls List, for callers that must not proceed without the state. If it succeeds, the
+// Start starts the watch and calls List, for callers that must not proceed without the state. If it succeeds, the
 // caller must call Run.
 func (s *Subscription) Start(ctx context.Context) error {
 	w, err := s.watch(ctx)

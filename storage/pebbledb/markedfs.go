@@ -181,7 +181,7 @@ func (f *MarkedFS) Remove(name string) error {
 	return f.FS.Remove(name)
 }
 
-// newLog begins a new log. It moves the size of the previous one from the page of the current log to the page with the
+// newLog starts a new log. It moves the size of the previous one from the page of the current log to the page with the
 // others.
 func (f *MarkedFS) newLog(file vfs.File, number uint64) vfs.File {
 	err := f.mark.change(false, func(m *mark) {

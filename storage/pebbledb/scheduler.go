@@ -68,7 +68,7 @@ func (s *Scheduler) Unregister() {
 	s.task.Wait()
 }
 
-// TrySchedule leaves every compaction to grant.
+// TrySchedule never starts a compaction itself; grant does that.
 func (s *Scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	s.notify()
 	return false, nil

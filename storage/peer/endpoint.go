@@ -52,14 +52,14 @@ type withPayload interface{ payload() *Payload }
 // Transport makes a call to a node of its choice.
 type Transport func(ctx context.Context, m Method, request []byte) ([]byte, error)
 
-// To returns the Transport to the node with an id.
+// To returns the Transport to the node with the given id.
 func (n *Node) To(id string) Transport {
 	return func(ctx context.Context, m Method, request []byte) ([]byte, error) {
 		return n.Call(ctx, id, m, request)
 	}
 }
 
-// Serve makes a node serve the calls of the endpoint with f.
+// Serve registers f as a node's handler for the endpoint.
 func (e Endpoint[Request, Response]) Serve(n *Node, f func(context.Context, Caller, *Request) (Response, error)) {
 	if e.Callers == AllNodes {
 		n.HandleRestricted(e.Method, e.Rule, e.Handler(f))

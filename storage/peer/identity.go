@@ -90,15 +90,16 @@ func (i *identity) config() *tls.Config {
 	}
 }
 
-// server accepts any client. Node.serve examines the certificates afterwards, so that it can tell the client why its
-// calls are refused.
+// server returns a TLS server configuration that accepts any client. Node.serve examines the certificates afterwards,
+// so that it can tell the client why its calls are refused.
 func (i *identity) server() *tls.Config {
 	c := i.config()
 	c.ClientAuth = tls.RequestClientCert
 	return c
 }
 
-// client accepts a server if verify accepts its certificates, of which there is at least one.
+// client returns a TLS client configuration that accepts a server if verify accepts its certificates, of which there is
+// at least one.
 func (i *identity) client(verify func([]*x509.Certificate) error) *tls.Config {
 	c := i.config()
 	// Go has assembly for P-256, but not for X25519. Thousands of nodes make handshakes when their server returns.

@@ -21,8 +21,8 @@ const (
 	callBytes = 64 << 10
 	// maxLargeBytes limits the large requests of all restricted nodes together.
 	maxLargeBytes = 256 << 20
-	// turnTimeout is how long a call waits for its turn, and arrivalTimeout how long a large frame may take to
-	// arrive.
+	// turnTimeout is how long a call waits for a concurrency slot, and arrivalTimeout how long a large frame may take
+	// to arrive.
 	turnTimeout, arrivalTimeout = 10 * time.Second, time.Minute
 )
 
@@ -37,7 +37,7 @@ type Rule struct {
 	Streams bool
 }
 
-// allowance is what one restricted node is using of this node.
+// allowance tracks the resources that one restricted node is using on this node.
 type allowance struct {
 	connections atomic.Int32
 	requests    *rate.Limiter
@@ -144,7 +144,8 @@ func (n *Node) serveRestricted(c *Conn, m Method, request []byte) ([]byte, error
 	return response, err
 }
 
-// endTurn ends a call after its response has been sent. So a node that reads no responses cannot make them pile up.
+// endTurn releases a call's slot after its response has been sent. So a node that reads no responses cannot make them
+// pile up.
 func (c *Conn) endTurn() {
 	if c.turn != nil {
 		c.turn.Release(1)
@@ -161,7 +162,7 @@ func (c *Conn) respond(kind byte, response []byte) error {
 	return c.write(kind, response)
 }
 
-// begin waits for the turn of a call.
+// begin waits for a concurrency slot for a call.
 func (a *methodAllowance) begin(ctx context.Context, r *Rule, size int) error {
 	if size < callBytes && a.parallel.TryAcquire(1) { // the usual case needs no timer
 		if a.rate.Allow() {

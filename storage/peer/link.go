@@ -20,8 +20,8 @@ const (
 	// idleTimeout is how long an unused connection is kept. Each connection takes a goroutine and buffers at the other
 	// end.
 	idleTimeout = 30 * time.Second
-	// maxDials is the number of connections to a node that are dialed at a time. When a node returns, all groups call
-	// it at once. A handshake for each call would make calls time out on a busy machine, and a timeout closes the
+	// maxDials is the number of connections to a node that are dialed at a time. When a node returns, all Raft groups
+	// call it at once. A handshake for each call would make calls time out on a busy machine, and a timeout closes the
 	// connection again.
 	maxDials = 4
 )
@@ -43,7 +43,7 @@ type link struct {
 	session atomic.Pointer[session]
 	heard   atomic.Int64  // Node.uptime of the last multiplexed response
 	suspect chan struct{} // signals that the session has failed
-	backoff time.Duration // between dials; only for watch
+	backoff time.Duration // delay between dials; used only by watch
 
 	mu       sync.Mutex
 	declined time.Time // when the node last declined to multiplex
@@ -68,7 +68,8 @@ func (n *Node) idleLink(id, address string) *link {
 	return l
 }
 
-// watch pings the node until the link ends.
+// watch monitors the node's liveness with pings until the link is closed. The node's ping mode determines how often,
+// and whether an unused link is pinged at all.
 func (l *link) watch() {
 	defer l.closeAll()
 	for lastUse := time.Now(); l.life.Err() == nil; {
@@ -100,7 +101,7 @@ func (l *link) watch() {
 	}
 }
 
-// record takes the result of a ping.
+// record marks the node as up or down according to a ping result, and logs the change.
 func (l *link) record(err error) {
 	switch was := l.down.Swap(err != nil); {
 	case l.life.Err() != nil:
@@ -127,8 +128,8 @@ func (l *link) inUse() bool {
 	return l.used.Swap(false) || len(l.all) > len(l.idle) || s != nil && s.life.Err() == nil && len(s.slots) > 0
 }
 
-// rest waits for the next call, or the end of the link. Without pings nobody would notice that a connection has broken,
-// so rest closes the connections that stay unused.
+// rest waits for the next call, or until the link is closed. Without pings a broken connection would go unnoticed, so
+// rest closes the connections that stay unused.
 func (l *link) rest() {
 	for stale := time.After(l.n.cfg.Timeout); ; {
 		select {
@@ -318,7 +319,7 @@ func (l *link) closeAll() {
 	l.idle = nil
 }
 
-// Reaches reports whether the node with an id responds at an address. It takes up to Config.Timeout.
+// Reaches reports whether the node with the given id responds at an address. It takes up to Config.Timeout.
 func (n *Node) Reaches(id, address string) bool {
 	_, err := n.CallAt(n.life, id, address, ping, nil)
 	return err == nil

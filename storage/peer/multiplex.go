@@ -178,7 +178,7 @@ func (s *session) take(number uint32) chan result {
 }
 
 func (s *session) failCalls(err error) {
-	if errors.Is(err, context.Canceled) { // which would look like the end of the caller's context
+	if errors.Is(err, context.Canceled) { // callers would mistake this for their own cancellation
 		err = net.ErrClosed
 	}
 	s.mu.Lock()

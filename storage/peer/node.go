@@ -260,7 +260,7 @@ func (n *Node) Call(ctx context.Context, id string, m Method, request []byte) ([
 	return c.Finish()
 }
 
-// Open begins a call that exchanges several frames. The caller must call Finish, Release or Close. The call fails when
+// Open starts a call that exchanges several frames. The caller must call Finish, Release or Close. The call fails when
 // ctx is done.
 func (n *Node) Open(ctx context.Context, id string, m Method, request []byte) (*Conn, error) {
 	l, err := n.use(ctx, id)

@@ -56,7 +56,7 @@ func (n *Node) linkOnDemand(id string) *link {
 	return n.links[id]
 }
 
-// retire ends the session, and also the link if the node is dialed on demand, unless a call has begun.
+// retire closes the session, and also the link if the node is dialed on demand, unless a call has begun.
 func (l *link) retire() {
 	l.n.mu.Lock()
 	defer l.n.mu.Unlock()

@@ -123,7 +123,7 @@ func (n *Node) Crowded() bool {
 	return time.Since(n.pendingOfNodes.crowded) < time.Second
 }
 
-// HoldCrowd lets all but the node's first connections wait until release is called, for up to five seconds. Thousands
+// HoldCrowd delays all but the node's first few connections until release is called, for up to five seconds. Thousands
 // of handshakes, and of calls that cannot be served yet, would make the start of a node ten times as long.
 func (n *Node) HoldCrowd() (release func()) {
 	starting, release := context.WithTimeout(n.life, 5*time.Second)

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 )
 
-// Trust says who belongs to the cluster. With the zero value, everybody who knows the cluster secret does.
+// Trust defines which nodes belong to the cluster. With the zero value, everybody who knows the cluster secret does.
 //
 // A node that was unreachable does not know the nodes that have joined meanwhile, and may need one of them to catch up.
 // So a node that is not listed is accepted if a listed node has endorsed it, directly or through other nodes that are
@@ -23,7 +23,7 @@ type Trust struct {
 	sources map[netip.Addr]bool // from which the nodes dial
 }
 
-// Trusted is what a node knows about another node.
+// Trusted is the trust information about another node.
 type Trusted struct {
 	Key     PublicKey // zero if the node proves who it is with the cluster secret
 	Stores  bool      // it has a replica of the metadata store
@@ -51,7 +51,7 @@ type verdict struct {
 	refusal    error
 }
 
-// examine decides about the owner of the first certificate. TLS has proved that the owner has the private key.
+// examine authenticates the owner of the first certificate. TLS has proved that the owner has the private key.
 func (t *Trust) examine(certs []*x509.Certificate, authority ed25519.PublicKey) verdict {
 	leaf := certs[0]
 	switch known, listed := t.Nodes[leaf.Subject.CommonName]; {
@@ -75,7 +75,7 @@ func (t *Trust) examine(certs []*x509.Certificate, authority ed25519.PublicKey) 
 	return v
 }
 
-// examineEndorsements decides about a node that is not listed. Each endorsement is signed with the key in the next.
+// examineEndorsements authenticates a node that is not listed. Each endorsement is signed with the key in the next.
 func (t *Trust) examineEndorsements(leaf *x509.Certificate, chain []*x509.Certificate) verdict {
 	refused := verdict{refusal: ErrRemoved}
 	if len(chain) == 0 || chain[0].Subject.CommonName != leaf.Subject.CommonName || keyOf(leaf) == nil ||
@@ -122,7 +122,7 @@ func (n *Node) SetTrust(t Trust) {
 	}
 }
 
-// examine decides about the other end of c. If the other end is accepted, SetTrust examines it again until forget is
+// examine authenticates the other end of c. If the other end is accepted, SetTrust examines it again until forget is
 // called.
 func (n *Node) examine(c *Conn, certs []*x509.Certificate) error {
 	for {

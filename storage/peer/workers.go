@@ -53,7 +53,7 @@ func (w *workers) park(next chan func(*Conn)) {
 	}
 }
 
-// close ends each worker as soon as that worker is idle.
+// close stops each worker as soon as that worker is idle.
 func (w *workers) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -16,7 +16,7 @@ type VirtualNetwork interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Listen is like that of [net.ListenConfig].
+// Listen behaves as in [net.ListenConfig].
 func (n Network) Listen(ctx context.Context, network, address string) (net.Listener, error) {
 	if n.Virtual != nil {
 		return n.Virtual.Listen(ctx, network, address)
@@ -24,7 +24,7 @@ func (n Network) Listen(ctx context.Context, network, address string) (net.Liste
 	return new(net.ListenConfig).Listen(ctx, network, address)
 }
 
-// DialContext is like that of [net.Dialer].
+// DialContext behaves as in [net.Dialer].
 func (n Network) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	if n.Virtual != nil {
 		return n.Virtual.DialContext(ctx, network, address)

@@ -14,7 +14,7 @@ import (
 // Linux is false: the binary runs only ephemeral servers and clients.
 const Linux = false
 
-// What replaces the constants of Linux. The kernel refuses the number -1.
+// Substitutes for Linux-only constants. The kernel refuses the number -1.
 const (
 	ClockBoottime  = unix.CLOCK_MONOTONIC // which on macOS continues during sleep
 	TCPUserTimeout = -1
@@ -35,7 +35,7 @@ func SyncData(f *os.File) error { return f.Sync() }
 // PunchHole fails.
 func PunchHole(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
-// Birth knows no time.
+// Birth always reports that the creation time is unknown.
 func Birth(string) (_ time.Time, known bool) { return time.Time{}, false }
 
 // Memory returns 0, for an unknown size.
@@ -44,5 +44,5 @@ func Memory() int64 { return 0 }
 // PeerUser fails.
 func PeerUser(*net.UnixConn) (uint32, error) { return 0, errors.ErrUnsupported }
 
-// YieldToOthers asks for the lowest priority for CPUs.
+// YieldToOthers requests the lowest CPU priority.
 func YieldToOthers() { _ = unix.Setpriority(unix.PRIO_PROCESS, 0, 19) }

@@ -22,14 +22,14 @@ const (
 )
 
 var (
-	// ErrUnsigned means that the secret that was given does not sign the backup. Either a program without signatures
-	// has written the backup, or somebody has removed the signature; the backup itself cannot tell which.
+	// ErrUnsigned means that the backup has no signature by the given secret. Either a release without signatures has
+	// written the backup, or somebody has removed the signature; the backup itself cannot tell which.
 	ErrUnsigned = errors.New("the backup is not signed")
 	// ErrForged means that the backup was changed after it was signed.
 	ErrForged = fmt.Errorf("%w: its signature is wrong or was removed, so somebody has changed it", backup.ErrDamaged)
 )
 
-// Secrets are what the operator has to open and to authenticate a backup.
+// Secrets holds the operator's secrets for decrypting and authenticating a backup.
 type Secrets struct {
 	Passphrase string // for sealed keys
 	NodeKey    []byte // content of node.key; it replaces the passphrase

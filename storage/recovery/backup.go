@@ -24,7 +24,7 @@ type Options struct {
 	DataDir    string // the first data directory
 	Keys       string // backup.KeysSealed, KeysNone or KeysClear
 	Passphrase string // for sealed keys
-	// NewPassphrase allows a passphrase that differs from that of the server's earlier backups in the same place.
+	// NewPassphrase allows a passphrase that differs from that of the server's earlier backups at the same destination.
 	NewPassphrase bool
 	Scheduled     bool // see backup.Manifest
 

@@ -18,7 +18,7 @@ import (
 // ErrIndexNotEmbedded means that a snapshot would lack the index shards that are in an external database.
 var ErrIndexNotEmbedded = errors.New("a backup with an external index needs a running server and a finished move")
 
-// takeAny takes a snapshot wherever the object index is.
+// takeAny takes a snapshot with either an embedded or an external object index.
 func (t *Snapshotter) takeAny(ctx context.Context) (Snapshot, func(), error) {
 	l, err := cluster.ReadIndexLocation(ctx, t.Store)
 	if err != nil {

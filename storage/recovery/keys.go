@@ -23,8 +23,7 @@ var keyFiles = []string{nodeKey, "instance-identity.pem", "tls/ca.pem", "tls/ca.
 
 const nodeKey = "node.key"
 
-// checkOf returns a value that identifies a version of the master key. It reveals nothing about the key, which is
-// random.
+// checkOf returns a value that identifies a master key version. It reveals nothing about the key, which is random.
 func checkOf(key []byte) string {
 	sum := sha256.Sum256(append([]byte("aureole backup node key check\x00"), hex.EncodeToString(key)...))
 	return hex.EncodeToString(sum[:8])

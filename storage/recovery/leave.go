@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// LeaveReport describes what the server has after LeaveCluster.
+// LeaveReport describes the server's state after LeaveCluster.
 type LeaveReport struct {
 	Devices []string      // directories of the devices that were taken from other nodes
 	Lost    []ring.Device // devices that were given up
@@ -184,7 +184,7 @@ func (l *leaving) openIntact(ctx context.Context, path string) (*local.Store, er
 	return st, err
 }
 
-// salvage gives the metadata store of the server the newest replica of each shard, unless an earlier call has done so.
+// salvage copies into the server's metadata store the newest replica of each shard, unless an earlier call has done so.
 func (l *leaving) salvage(ctx context.Context) error {
 	if _, err := os.Stat(l.dir.ReplayedLog()); err == nil {
 		return nil
@@ -272,7 +272,7 @@ func (l *leaving) pathOf(d ring.Device) string {
 	return ""
 }
 
-// takeDevices gives the server the devices of the survivors, and removes those of the other nodes from the ring.
+// takeDevices assigns the survivors' devices to the server, and removes all other nodes' devices from the ring.
 func (l *leaving) takeDevices(ctx context.Context, state *local.Store) error {
 	m, err := repair.OpenManager(ctx, repair.ManagerConfig{
 		Store: state, Pool: blobpool.DefaultConfig(), Ring: ring.DefaultConfig(),

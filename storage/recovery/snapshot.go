@@ -65,8 +65,8 @@ var ErrTooManySnapshots = errors.New("too many snapshots are being read already"
 type Snapshotter struct {
 	Store *index.Store
 	Pool  *blobpool.Pool
-	Dir   func() string // for the metadata store's part of the snapshots, on the same file system as the metadata store
-	// SyncKeys makes node.key have every version of the master key that the metadata store has used so far.
+	Dir   func() string // directory for metadata snapshots; must be on the metadata store's file system
+	// SyncKeys ensures that node.key holds every master key version that the metadata store has used so far.
 	SyncKeys func(context.Context) ([][]byte, error)
 	// FoldShards adapts the control shard of a store that has got the rows of each external shard s in fold(s).
 	FoldShards func(ctx context.Context, store kv.Store, fold func(kv.Shard) kv.Shard) error

@@ -81,9 +81,9 @@ func (r *Repairer) audit(ctx context.Context, all bool) (sum AuditResult, _ erro
 	return sum, nil
 }
 
-// auditInterval returns the age at which a device is walked in this round. Devices end their walks at different times.
-// If one begins a walk, those that are half due join it: otherwise they would alternate forever, and no round could
-// show that nothing is lost.
+// auditInterval returns the age at which a device is scrubbed in this round. Devices finish their scrubs at different
+// times. If one begins a scrub, those that are half due join it: otherwise they would alternate forever, and no round
+// could show that nothing is lost.
 func (r *Repairer) auditInterval() time.Duration {
 	var begins atomic.Bool
 	_ = r.onEachDevice(func(dev blobpool.Local) error { // returns no errors
@@ -97,7 +97,7 @@ func (r *Repairer) auditInterval() time.Duration {
 	return r.cfg.AuditInterval
 }
 
-// auditDevice continues the walk over a device, and reports whether the walk has reached the end.
+// auditDevice continues scrubbing a device, and reports whether it has finished.
 func (r *Repairer) auditDevice(ctx context.Context, dev blobpool.Local, p *blob.Progress, res *AuditResult) bool {
 	before := p.Walk.Damaged
 	err := r.walk(ctx, dev, blob.Scrub, p, func(in blob.Info) (int64, error) {
@@ -123,7 +123,7 @@ func (r *Repairer) AuditProgress() float64 {
 	return min(1, float64(r.counters.AuditPosition.Load())/float64(max(live.Load(), 1)))
 }
 
-// auditBlob verifies a replica. It returns only errors that must end the walk.
+// auditBlob verifies a replica. It returns only errors that must abort the scrub.
 func (r *Repairer) auditBlob(ctx context.Context, dev blobpool.Local, in blob.Info, res *AuditResult) error {
 	// Verify without the lock of the blob. repairDamage takes the lock and verifies damaged replicas again.
 	id, ref := dev.ID(), in.Ref

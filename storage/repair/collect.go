@@ -153,15 +153,16 @@ type OrphanResult struct {
 }
 
 // CollectOrphansOnce checks all blobs that are older than the grace period, and deletes those that nothing refers to.
-// It deletes nothing before it has checked all, because the number of orphans decides: see orphans.go. The error is
-// ErrDoubt while Config.Doubt returns one.
+// It deletes nothing before it has checked all, because too many orphans suspend the deletion: see orphans.go. The
+// error is ErrDoubt while Config.Doubt returns one.
 func (r *Repairer) CollectOrphansOnce(ctx context.Context, now time.Time) (OrphanResult, error) {
 	r.passes.orphan.Lock()
 	defer r.passes.orphan.Unlock()
 	return r.collectOrphans(ctx, now, false)
 }
 
-// collectOrphansIfDue is the worker. It searches all devices together, because their sum decides.
+// collectOrphansIfDue is the worker. It searches all devices together, because the safety threshold applies to their
+// total.
 func (r *Repairer) collectOrphansIfDue(ctx context.Context) error {
 	return r.passes.orphan.background(ctx, func(ctx context.Context) error {
 		var due atomic.Bool

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// reclaimInterval is how often a device that is short of space gets back the space of deleted blobs.
+	// reclaimInterval is how often a device that is short of space reclaims the space of deleted blobs.
 	reclaimInterval = time.Second
 	// The fractions of dead bytes from which a segment is compacted on such a device, and when the operator asks.
 	lowSpaceDead, anyDead = 0.1, 0.01

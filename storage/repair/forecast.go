@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Forecast describes what is written until the blobs that exist now are where a ring wants them. Its sizes are
+// Forecast estimates the writes needed to move all existing blobs to their locations in a ring. Its sizes are
 // estimates, in bytes on the disks. The JSON names are those of the admin API.
 type Forecast struct {
 	Bytes   int64            `json:"bytes"` // bytes that are written, also because of earlier changes
@@ -55,7 +55,7 @@ const (
 	censusTimeout = 30 * time.Second
 )
 
-// census is what the devices hold.
+// census summarizes the blobs on all devices.
 type census struct {
 	held  map[blobref.DeviceID]blob.Digests // keyed by the devices that have responded
 	blobs blob.Digests                      // digests of each partition, small and large

@@ -27,8 +27,8 @@ var (
 	ErrNotEmpty = errors.New("repair: device is not empty")
 	// ErrBelowQuorum means that a drain would leave fewer devices that take data than a write needs.
 	ErrBelowQuorum = errors.New("too few devices would be left")
-	// ErrUnchanged is what the function of a change returns to say that the ring needs no change. The change then
-	// succeeds with an empty plan, and commits no ring.
+	// ErrUnchanged is returned by a change callback to indicate that the ring needs no change. The change then succeeds
+	// with an empty plan, and commits no ring.
 	ErrUnchanged = errors.New("repair: the ring needs no change")
 	// ErrClosed means that the manager was closed.
 	ErrClosed = errors.New("repair: closed")
@@ -242,8 +242,8 @@ func (m *Manager) create(ctx context.Context, rg *ring.Ring) error {
 	return nil
 }
 
-// Stage adds a ring change to a batch of the control shard, with the condition that nobody else has changed the ring.
-// It returns the next ring and the plan. The caller commits the batch, and then calls Reload.
+// Stage adds a ring change to a control shard batch, with the condition that nobody else has changed the ring. It
+// returns the next ring and the plan. The caller commits the batch, and then calls Reload.
 func (m *Manager) Stage(
 	ctx context.Context, batch *kv.Batch, change func(*ring.Builder) error,
 ) (*ring.Ring, *ring.Plan, error) {

@@ -29,8 +29,8 @@ const (
 	maxCandidates = 1 << 17 // limits the memory of a search; further blobs wait for a later search
 )
 
-// HeldOrphansPrefix and Config.Node are the key of a row of the control shard that has the number of held blobs. With
-// the row, the hold outlasts a restart, and the growth of the metadata store that would make the blobs a small share.
+// HeldOrphansPrefix and Config.Node are the key of a control shard row that has the number of held blobs. With the row,
+// the hold outlasts a restart, and the growth of the metadata store that would make the blobs a small share.
 const HeldOrphansPrefix = "repair.held."
 
 var (
@@ -49,7 +49,7 @@ func (r *Repairer) doubt() error {
 	return nil
 }
 
-// orphanSearch holds what one search for orphans has found. walk may be called concurrently, and finish at the end.
+// orphanSearch holds the results of one orphan scan. walk may be called concurrently, and finish at the end.
 type orphanSearch struct {
 	r *Repairer
 
@@ -78,7 +78,7 @@ func (s *orphanSearch) walk(ctx context.Context, dev blobpool.Local, p *blob.Pro
 		s.check(ctx, blobpool.Location{Device: dev.ID(), Ref: ref}, in.Owner, err)
 	}
 	return r.walk(ctx, dev, blob.OrphanSearch, p, func(in blob.Info) (int64, error) {
-		// A walk can take days, so only a date far beyond the present is that of a wrong clock.
+		// A walk can take days, so only a date far beyond the present indicates a wrong clock.
 		young := now.Sub(in.Created) < r.cfg.OrphanGrace && in.Created.Sub(now)-time.Since(began) < r.cfg.OrphanGrace
 		if err := r.doubt(); err != nil || young || !r.asks(ctx, in.Ref, dev.ID()) {
 			return 0, err

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// watchInterval is how often the load and the devices are looked at.
+	// watchInterval is how often the load and the devices are checked.
 	watchInterval = 500 * time.Millisecond
 	// A node is busy for busyFor after an interval with that many requests or bytes of clients. Less, such as a probe
 	// or an open console, does not slow down repair.
@@ -29,7 +29,7 @@ const (
 // cost estimates the work for blobs, in bytes. The calls and syncs for a blob take about as long as 64 KiB.
 func cost(blobs, bytes int64) int64 { return blobs*(64<<10) + bytes }
 
-// load knows whether clients use the cluster.
+// load tracks whether clients are using the cluster.
 type load struct {
 	requests        atomic.Int64
 	here, elsewhere atomic.Int64 // Unix time in nanoseconds when this node, and another, was last seen busy
@@ -73,7 +73,7 @@ func (r *Repairer) watch(ctx context.Context) {
 // yields reports whether background work must leave time to clients now.
 func (r *Repairer) yields() bool { return r.cfg.BusyShare < 100 && r.load.busy() }
 
-// yield leaves the clients their share of the time, after background work has taken some.
+// yield pauses background work so that clients get their share of the time.
 func (r *Repairer) yield(ctx context.Context, worked time.Duration) {
 	share := time.Duration(r.cfg.BusyShare)
 	pause := min(worked*(100-share)/share, 10*time.Second)
@@ -100,7 +100,7 @@ func (r *Repairer) newPacer() *pacer {
 	return p
 }
 
-// start runs the repair of a blob of size bytes in the background, when it is its turn.
+// start runs the repair of a blob of size bytes in the background, as soon as pacing allows.
 func (p *pacer) start(ctx context.Context, size int64, repair func()) {
 	_ = p.r.replicateLimit.wait(ctx, int(cost(1, size))) // the repair notices the end of ctx
 	if !p.r.yields() {

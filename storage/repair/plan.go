@@ -12,7 +12,7 @@ import (
 
 // planner decides what to write and what to delete for a blob. It does no I/O.
 //
-// What it keeps of a blob depends only on the ring, and it deletes only what that kept set makes unnecessary. So nodes
+// Which copies it keeps depends only on the ring, and it deletes only what that kept set makes unnecessary. So nodes
 // with the same ring never delete what another node relies on, even if they disagree about which devices work. Nodes
 // with different rings are kept apart by blob.Device.Fence.
 type planner struct {

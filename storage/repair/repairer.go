@@ -205,8 +205,8 @@ func (r *Repairer) loop(
 	}
 }
 
-// replicate makes replicator passes: soon after the start, at every interval, and after calls of Wake. If a pass has
-// not moved everything, another one follows after a pause, which grows each time. So a ring change is always completed.
+// replicate runs replicator passes: soon after the start, at every interval, and after calls of Wake. If a pass has not
+// moved everything, another one follows after a pause, which grows each time. So a ring change is always completed.
 func (r *Repairer) replicate(ctx context.Context) {
 	const soonest = 250 * time.Millisecond
 	pause := soonest

@@ -32,8 +32,8 @@ type pass struct {
 	deleted    time.Time                          // when surplus was emptied
 }
 
-// ReplicateOnce gives the blobs of this node's partitions the replicas or fragments that the ring wants, and deletes
-// the surplus. If the ring changes or a device stops working, the pass ends early with a result that is not clean.
+// ReplicateOnce creates the replicas or fragments that the ring requires for this node's partitions, and deletes the
+// surplus. If the ring changes or a device stops working, the pass ends early with a result that is not clean.
 func (r *Repairer) ReplicateOnce(ctx context.Context) (PassResult, error) {
 	r.passes.replicate.Lock()
 	defer r.passes.replicate.Unlock()
@@ -140,7 +140,8 @@ func (ps *pass) repair(ctx context.Context, h holders, next plan, count bool, pa
 	}
 }
 
-// place writes what a blob lacks, and then notes its surplus. If count is set, it adds what remains to the result.
+// place writes a blob's missing replicas or fragments, and then records the surplus ones. If count is set, it adds what
+// remains to the result.
 func (ps *pass) place(ctx context.Context, h holders, next plan, count bool) {
 	ref, counts := h.have[0].Ref.Blob(), ps.noCounts()
 	defer ps.r.lock(ref.ID)()

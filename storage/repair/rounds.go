@@ -7,9 +7,9 @@ import (
 
 // Observer learns how the workers fare, for the status of the server. Its methods must not block.
 type Observer interface {
-	// NoteRound takes the result of a worker's round.
+	// NoteRound records the result of a worker's round.
 	NoteRound(name string, err error)
-	// NoteQueue takes the time since which entries have waited, or the zero time if no entry waits.
+	// NoteQueue records the time since which entries have waited, or the zero time if no entry waits.
 	NoteQueue(name string, id any, oldest time.Time)
 }
 
@@ -23,7 +23,7 @@ type rounds struct {
 	took time.Duration // the last round
 }
 
-// run makes one round. It returns the pause before the next round, which is at most interval. A failed round is
+// run performs one round. It returns the pause before the next round, which is at most interval. A failed round is
 // repeated early, because the status shows the failure until a round gets further.
 func (w *rounds) run(ctx context.Context, interval time.Duration, f func(context.Context) error) time.Duration {
 	note := func(err error) {

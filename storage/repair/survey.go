@@ -17,12 +17,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// partition is what the digests of all devices say about a partition.
+// partition summarizes all devices' digests for one partition.
 type partition struct {
 	number  blobref.Partition
 	devices []blobref.DeviceID // devices that have something of it
 	// The small blobs and the large blobs. If the digests agree, all blobs of a class are in the same places, and one
-	// made-up blob stands for them.
+	// synthetic blob represents them.
 	classes [2]struct {
 		digest blob.Digest
 		sample blobpool.Locations

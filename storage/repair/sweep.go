@@ -27,8 +27,8 @@ const (
 	listingLife = time.Minute
 )
 
-// sweep writes what the blobs with a priority lack. It counts nothing: what fails, or changes meanwhile, is left to the
-// listing of each partition that follows.
+// sweep writes the missing copies of the blobs with a given priority. It counts nothing: what fails, or changes
+// meanwhile, is left to the listing of each partition that follows.
 func (ps *pass) sweep(ctx context.Context, partitions []*partition, priority int, pace *pacer) {
 	for len(partitions) > 0 {
 		var n int
@@ -103,7 +103,7 @@ func (ps *pass) repairWindow(ctx context.Context, window []holders, listed time.
 	}
 }
 
-// prefetch has the sources of the first blobs read on all devices at once, and returns the number of those blobs.
+// prefetch reads ahead the sources of the first blobs on all devices at once, and returns the number of those blobs.
 func (ps *pass) prefetch(ctx context.Context, blobs []holders) (n int) {
 	refs := make(map[blobref.DeviceID][]blobref.Ref)
 	for sum := int64(0); n < len(blobs) && sum < prefetchCost; n++ {

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// saveInterval is the most work of a walk that a kill makes the next start repeat.
+	// saveInterval is how often scan progress is saved, which bounds the work repeated after a crash.
 	saveInterval = 10 * time.Second
 	// maxSuspects limits what is saved. A walk with more suspects is repeated from the last point that had fewer.
 	maxSuspects = 4096
@@ -23,8 +23,7 @@ const (
 	dueInterval = 10 * time.Second
 )
 
-// walkLock lets one run of a task walk at a time. The operator's run interrupts that of the worker, which can take
-// days.
+// walkLock allows one scan per task at a time. The operator's run interrupts the background run, which can take days.
 type walkLock struct {
 	running lock.Mutex
 
@@ -44,7 +43,7 @@ func (l *walkLock) Lock() {
 
 func (l *walkLock) Unlock() { l.running.Unlock() }
 
-// background makes the worker's run, unless the operator's is under way. An interruption is not an error.
+// background performs the background run, unless the operator's is under way. An interruption is not an error.
 func (l *walkLock) background(ctx context.Context, run func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -157,7 +157,7 @@ func (b *Builder) SetHint(id blobref.DeviceID, hint string) error {
 	return b.change(id, func(d *Device) { d.Hint = hint })
 }
 
-// SetNode gives a device to another node.
+// SetNode assigns a device to another node.
 func (b *Builder) SetNode(id blobref.DeviceID, node string) error {
 	return b.change(id, func(d *Device) { d.Node = node })
 }

@@ -138,7 +138,7 @@ func (r *Ring) Fits(id blobref.DeviceID, others []blobref.DeviceID) bool {
 	return ok && r.domains.fits(i, r.indexes(others), none, r.code)
 }
 
-// indexes returns the places of devices in r.devices, and none for those that are not in the ring.
+// indexes returns the positions of devices in r.devices, and none for those that are not in the ring.
 func (r *Ring) indexes(ids []blobref.DeviceID) []int {
 	at := make([]int, len(ids))
 	for i, id := range ids {

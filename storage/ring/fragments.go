@@ -18,7 +18,7 @@ type fragmentLayout struct {
 	empty []bool
 }
 
-// newFragmentLayout returns a layout for the code and the devices of next, with what can stay of the table of prev.
+// newFragmentLayout returns a layout for the code and the devices of next, keeping as much of prev's table as possible.
 // prev may be nil.
 func newFragmentLayout(prev, next *Ring) *fragmentLayout {
 	l := &fragmentLayout{ring: next, width: next.code.Width(), over: make([]float64, len(next.devices))}
@@ -85,8 +85,9 @@ func (l *fragmentLayout) set(p, slot, d int) {
 	l.over[d]++
 }
 
-// fill gives each empty slot of a partition to a device for which ok is true. The choice is random, with a chance in
-// proportion to what a device lacks, so that every device shares partitions with all others, and all help to repair it.
+// fill assigns each empty slot of a partition to a device for which ok is true. The choice is random, with a chance in
+// proportion to a device's remaining share, so that every device shares partitions with all others, and all help to
+// repair it.
 func (l *fragmentLayout) fill(p int, rng *rand.Rand, ok func(slot int, d *Device) bool) {
 	for slot, old := range l.row(p) {
 		chosen, total := none, 0.0

@@ -29,7 +29,7 @@ const (
 	stretchSize = 16 * blockSize
 )
 
-// The kinds of requests. The numbers are part of the protocol.
+// The request kinds. The numbers are part of the protocol.
 const (
 	opPing   = 1 // fails if a file is gone that this connection has made durable
 	opList   = 2 // returns names and sizes

@@ -61,7 +61,7 @@ func (s *Set) noteLocal(err error) error {
 	return err
 }
 
-// isDiskFault tells a failed disk or file system from a shortage or a bad request.
+// isDiskFault distinguishes a failed disk or file system from a shortage or a bad request.
 func isDiskFault(err error) bool {
 	errno, ok := errors.AsType[syscall.Errno](err)
 	switch errno {

@@ -160,7 +160,7 @@ func (s *Set) forward(ctx context.Context, r request) error {
 	return nil
 }
 
-// distrust makes sure that the record says "stale".
+// distrust ensures that the mirror is recorded as stale.
 func (s *Set) distrust(ctx context.Context) error {
 	if !s.trusted {
 		return nil

@@ -11,15 +11,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// method is the method of all calls to the devices of another node.
+// method is the RPC method number for all calls to the devices of another node.
 const method peer.Method = 5
 
 // methodUsage is like method for opUsage alone. It is the only method of devices that restricted nodes may call.
 const methodUsage peer.Method = 24
 
-// A request consists of one of these numbers, the device, a reference, and the fields of the operation. The last frame
-// of a response begins with a status. Before that frame, opRead, opList and opDigests send frames of data and an empty
-// frame.
+// A request consists of one of these opcodes, the device, a blob reference, and the fields of the operation. The last
+// frame of a response begins with a status. Before that frame, opRead, opList and opDigests send frames of data and an
+// empty frame.
 //
 // Two operations are overloaded. With a flag set, opStat means Device.Find. If the size field of opDelete's first
 // reference holds a ring version, opDelete means Device.DeleteSurplus.

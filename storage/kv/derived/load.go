@@ -22,14 +22,14 @@ const manyRows = 16 << 10
 
 // Source describes what a Table is computed from.
 type Source struct {
-	// Ranges holds the keys of the rows. Ranges must not overlap. A nil bound is the beginning or the end of the shard.
+	// Ranges holds the row keys. Ranges must not overlap. A nil bound is the beginning or the end of the shard.
 	Ranges []kv.ScanOptions
 	// Set updates the entries for one row. The revision 0 means that the row does not exist. Set may get the same state
 	// again, and must not keep its arguments. If Ranges is sorted, the rows of one Load are too.
 	Set func(key []byte, v kv.Value)
 }
 
-// Prefix returns the range of the keys with a prefix.
+// Prefix returns the range of the keys with the given prefix.
 func Prefix(p string) kv.ScanOptions {
 	return kv.ScanOptions{Lower: []byte(p), Upper: keys.PrefixEnd([]byte(p))}
 }
@@ -143,7 +143,7 @@ func (t *Table) Changed(after, upTo kv.Index, f func(key, end []byte, index kv.I
 	return t.disk.Changed(after, upTo, f)
 }
 
-// Advance indicates that the entries include a commit. The owner calls Advance after each commit.
+// Advance signals that the entries include a commit. The owner calls Advance after each commit.
 func (t *Table) Advance(index kv.Index) {
 	t.index = index
 	if t.due() {

@@ -39,7 +39,7 @@ type Disk interface {
 	// Write stores the changes and the result of Saved atomically. A nil value deletes an entry. If replace is true,
 	// all earlier entries are deleted. Write returns ErrBusy instead of waiting for compactions.
 	Write(changes iter.Seq2[string, []byte], saved kv.Index, replace bool) error
-	// Changed calls f with the keys of the rows that the commits in (after, upTo] have put or deleted. It returns
+	// Changed calls f with the row keys that the commits in (after, upTo] have put or deleted. It returns
 	// kv.ErrCompacted if it does not know all of these commits. Unless end is nil, a commit has deleted the rows in
 	// [key, end), which were too many to name.
 	Changed(after, upTo kv.Index, f func(key, end []byte, index kv.Index)) error
@@ -68,9 +68,9 @@ type Table struct {
 	failed  chan struct{} // gets a value when failure is set
 }
 
-// Open returns the Table with a name, which the caller must load and close. settings must describe everything besides
-// the rows and the binary on which the entries depend. The Table stays in memory if the metadata store has no Disk for
-// it.
+// Open returns the Table with the given name, which the caller must load and close. settings must describe everything
+// besides the rows and the binary on which the entries depend. The Table stays in memory if the metadata store has no
+// Disk for it.
 func Open(store kv.Store, name, settings string) *Table {
 	t := &Table{changes: newChangeMap(), failed: make(chan struct{}, 1)}
 	if replica, ok := store.(interface {
@@ -136,8 +136,8 @@ func (t *Table) Set(key string, value []byte) {
 	}
 }
 
-// Scan returns the entries with a prefix in order, from the key prefix+from on. Keys come without the prefix, and are
-// valid like their values until the next entry. The Table must not be changed meanwhile.
+// Scan returns the entries with the given prefix in order, from the key prefix+from on. Keys come without the prefix,
+// and are valid like their values until the next entry. The Table must not be changed meanwhile.
 func (t *Table) Scan(prefix, from string) iter.Seq2[[]byte, []byte] {
 	return func(yield func(rest, value []byte) bool) {
 		next, changed := t.changes.first(prefix, prefix+from)

@@ -84,7 +84,7 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 	return index, nil
 }
 
-// waitSynced waits until the commit with an index is synced.
+// waitSynced waits until the commit with the given index is synced.
 func (sh *shard) waitSynced(pb *pebble.Batch, index kv.Index) (kv.Result, error) {
 	err := pb.SyncWait()
 	if failure := sh.st.guard.Err(); failure != nil {

@@ -52,7 +52,7 @@ func (f *keyFilter) lacks(key []byte) bool {
 	return word.Load()&bits != bits
 }
 
-// renewFilter begins to make a filter if there is a need for one, or if the last one is full of keys that may be
+// renewFilter starts to make a filter if there is a need for one, or if the last one is full of keys that may be
 // deleted by now. The caller must hold the shard's lock.
 func (sh *shard) renewFilter() {
 	r := &sh.rows

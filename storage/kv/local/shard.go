@@ -42,7 +42,8 @@ func newShard(st *pebbleStore, id kv.Shard, cache *rowCache) (*shard, error) {
 	return sh, nil
 }
 
-// await waits until the commit with an index is durable. It returns ctx.Err(), or kv.ErrFailed if the store has failed.
+// await waits until the commit with the given index is durable. It returns ctx.Err(), or kv.ErrFailed if the store has
+// failed.
 func (sh *shard) await(ctx context.Context, index kv.Index) error {
 	for !sh.durable.reached(index) {
 		moved := sh.durable.watch()
@@ -69,7 +70,7 @@ type progress struct {
 	}
 }
 
-// reached reports whether the commit with an index is durable.
+// reached reports whether the commit with the given index is durable.
 func (p *progress) reached(index kv.Index) bool { return kv.Index(p.index.Load()) >= index }
 
 // advance sets the durable index to index, unless it is already higher.

@@ -183,7 +183,7 @@ func (st *pebbleStore) abandon() {
 	}
 }
 
-// enter begins an operation on a shard. Unless it returns an error, the caller must call leave. Close waits for that.
+// enter starts an operation on a shard. Unless it returns an error, the caller must call leave. Close waits for that.
 func (st *pebbleStore) enter(s kv.Shard) (*shard, error) {
 	if !st.gate.enter() {
 		return nil, kv.ErrClosed

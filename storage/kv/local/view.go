@@ -132,7 +132,7 @@ func (i *iterator) SeekLT(key []byte) bool {
 func (i *iterator) moved(ok bool) bool {
 	i.value = nil
 	if !ok && i.err == nil {
-		i.err = i.it.Error() // Pebble forgets its error at the next seek
+		i.err = i.it.Error() // Pebble drops its error at the next seek
 	}
 	return ok && i.err == nil
 }

@@ -37,7 +37,7 @@ type heldEvent struct {
 
 func (t *tail) init(maxBatches, maxBytes int) { t.maxBatches, t.maxBytes = maxBatches, maxBytes }
 
-// start begins to keep the events after index. The caller must hold the shard's lock.
+// start starts to keep the events after index. The caller must hold the shard's lock.
 func (t *tail) start(index kv.Index) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -47,7 +47,7 @@ func (t *tail) start(index kv.Index) {
 	}
 }
 
-// append adds the event of the commit with an index. The caller must hold the shard's lock.
+// append adds the event of the commit with the given index. The caller must hold the shard's lock.
 func (t *tail) append(index kv.Index, e heldEvent) {
 	if !t.on.Load() {
 		return
@@ -73,7 +73,7 @@ func (t *tail) append(index kv.Index, e heldEvent) {
 	t.mu.events = t.mu.events[drop:] // append moves the others to a new slice when this one is full
 }
 
-// after returns the event after the one with an index; false if it is not available.
+// after returns the event after the one with the given index; false if it is not available.
 func (t *tail) after(index kv.Index) (kv.Event, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

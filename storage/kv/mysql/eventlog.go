@@ -45,7 +45,7 @@ func (tx *transaction) now(ctx context.Context) (seconds int64, err error) {
 	return seconds, err
 }
 
-// trimLog deletes the given events that are no longer needed, and reports whether new events must be stored.
+// trimLog deletes a batch of events that are no longer needed, and reports whether new events must be stored.
 func (tx *transaction) trimLog(ctx context.Context) (leased bool, err error) {
 	if tx.leaseEnd == 0 {
 		return false, nil

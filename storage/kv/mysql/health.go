@@ -105,7 +105,7 @@ func (sh *shard) checkHead(head kv.Value, floor kv.Index) error {
 }
 
 // Health checks the heads of all shards and the settings of their primaries, and makes a linearizable read of a random
-// shard. The error is kv.ErrUnavailable with a reason such as ErrEmpty, kv.ErrClosed, or the error of ctx.
+// shard. The error is kv.ErrUnavailable with a reason such as ErrEmpty, kv.ErrClosed, or the error from ctx.
 //
 // Call Health periodically: it also deletes events that no watcher needs, converts a database of an older release, and
 // notices when an incomplete shard has become complete.

@@ -127,7 +127,7 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// interrupted returns kv.ErrClosed, the error of ctx, or nil.
+// interrupted returns kv.ErrClosed, the error from ctx, or nil.
 func (s *Store) interrupted(ctx context.Context) error {
 	if s.ctx.Err() != nil {
 		return kv.ErrClosed

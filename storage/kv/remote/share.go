@@ -71,7 +71,7 @@ func (st *Store) follower(s kv.Shard) *follower {
 	return st.share.Load()
 }
 
-// fetchNow indicates that somebody waits for the next delta.
+// fetchNow signals that somebody waits for the next delta.
 func (f *follower) fetchNow() {
 	select {
 	case f.awaited <- struct{}{}:

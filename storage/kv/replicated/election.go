@@ -13,8 +13,8 @@ import (
 )
 
 // After a split vote the Raft library waits one to two times Config.Election. To avoid split votes, the followers of a
-// silent leader become candidates sequentially, and of two simultaneous candidates only one gets the other's pre-vote.
-// None of this is needed for safety.
+// silent leader become candidates one after the other, and of two simultaneous candidates only one gets the other's
+// pre-vote. None of this is needed for safety.
 
 // watchLeaders starts an election as soon as a leader has been silent for too long. The Raft library checks so rarely
 // that it may take three times as long to notice.

@@ -111,7 +111,7 @@ type leadership struct {
 	prompted atomic.Int64 // number of the last beat; see promptHeartbeats
 
 	lastTransfer time.Time // last attempt to transfer leadership; only group.run uses it
-	sending      sync.Map  // by node: since when entries or a snapshot are being sent to it
+	sending      sync.Map  // keyed by node: since when entries or a snapshot are being sent to it
 
 	mu            sync.Mutex
 	writes        int // number of writes in progress

@@ -67,7 +67,7 @@ func (q *queue) end(node string) {
 	}
 }
 
-// advance begins the next turn if there is room. The caller holds q.mu.
+// advance starts the next turn if there is room. The caller holds q.mu.
 func (q *queue) advance() {
 	if len(q.waiting) > 0 && len(q.byNode)-len(q.waiting) < maxTurns {
 		t := q.waiting[0]

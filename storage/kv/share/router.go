@@ -239,7 +239,8 @@ func (r *Router) lockLoaded(ctx context.Context) error {
 	return nil
 }
 
-// Unchanged reports whether the Delta with a token is also the node's share as of index, which the replica must have.
+// Unchanged reports whether the Delta with the given token is also the node's share as of index, which the replica must
+// have.
 func (r *Router) Unchanged(ctx context.Context, node string, token uint64, index kv.Index) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -281,7 +282,7 @@ func (r *Router) Wait(ctx context.Context, node string, token uint64) bool {
 	}
 }
 
-// Next returns what has changed since the Delta with a token. A token works once.
+// Next returns what has changed since the Delta with the given token. A token works once.
 func (r *Router) Next(ctx context.Context, node string, token uint64) (Delta, error) {
 	r.mu.Lock()
 	s := r.session(node, token)
@@ -309,7 +310,7 @@ func (r *Router) issue(s *session, changes []Change) (Delta, error) {
 	return Delta{Index: r.graph.index, Token: s.token, Changes: changes}, nil
 }
 
-// Resume begins a new session. It returns the rows missing from a Copy that has the given hashes as of the commit
+// Resume starts a new session. It returns the rows missing from a Copy that has the given hashes as of the commit
 // after, which the replica must have. Resume reads only those rows from the replica.
 func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums []uint64) (Delta, error) {
 	defer r.turns.end(node)

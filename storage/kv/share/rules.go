@@ -143,7 +143,7 @@ type Routes struct {
 	arrows []arrow
 }
 
-// Add puts the row with a key, which must have a rule with a Route and need not exist, into topics.
+// Add puts the row with the given key, which must have a rule with a Route and need not exist, into topics.
 func (r *Routes) Add(key []byte, topics ...string) { r.add(key, topics, Held) }
 
 // AddSummary is like Add for the Summary of that row.

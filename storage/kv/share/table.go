@@ -87,7 +87,7 @@ func (in *interned) release(r ref) {
 // suffixLen is how many bytes at the end of a key are not interned. Most keys differ only in an id at their end.
 const suffixLen = 19
 
-// table maps the keys of rows to values.
+// table maps row keys to values.
 type table[V any] struct {
 	seed     maphash.Seed
 	byHash   map[uint32]ref // the first entry with each hash

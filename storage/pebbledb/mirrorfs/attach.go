@@ -52,7 +52,7 @@ func (m *FS) Attach(ctx context.Context, dir string) error {
 	return nil
 }
 
-// markFirst gives a store that never had a mirror its record.
+// markFirst writes the initial record for a database that was never mirrored.
 func (m *FS) markFirst() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -88,8 +88,8 @@ type filler struct {
 	buffer []byte
 }
 
-// fill makes r, whose record is rec, equal to the replicas in use, and calls done before the next change. What the
-// directory had stays intact until the new replica is complete.
+// fill makes r, whose record is rec, equal to the replicas in use, and calls done before the next change. The
+// directory's old content stays intact until the new replica is complete.
 func (m *FS) fill(ctx context.Context, r *replica, rec record, done func() error) (err error) {
 	f := filler{m, r, make(map[string]bool), make([]byte, chunk)}
 	if err := f.clean(); err != nil {
@@ -261,7 +261,7 @@ func (f *filler) stream(
 	})
 }
 
-// install puts the new directories in the place of the old ones.
+// install replaces the old directories with the new ones.
 func (f *filler) install() error {
 	return f.r.within(func() error {
 		for path, isDir := range f.have {

@@ -46,7 +46,8 @@ func (m *FS) moved(from, to string) {
 	}
 }
 
-// change makes a change of names. from, if not empty, ceases to exist, and to, if not empty, begins to exist.
+// change applies a create, remove or rename operation. from, if not empty, ceases to exist, and to, if not empty,
+// begins to exist.
 func (m *FS) change(from, to string, f func(*replica) error) error {
 	m.gate.RLock()
 	defer m.gate.RUnlock()

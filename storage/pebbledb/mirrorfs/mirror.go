@@ -50,7 +50,7 @@ type Config struct {
 	Accept func(members int) bool
 	// Alone is called with its epoch before a single replica continues alone. It may be nil.
 	Alone  func(epoch uint64)
-	FS     vfs.FS // nil is that of the operating system
+	FS     vfs.FS // nil means the real file system
 	Logger *slog.Logger
 }
 
@@ -246,7 +246,7 @@ func (m *FS) Failures() map[string]error {
 	return all
 }
 
-// Shrink gives up replicas until n are left: first those that are omitted, and then those that are not in keep. Their
+// Shrink drops replicas until n are left: first those that are omitted, and then those that are not in keep. Their
 // files stay; see Erase. Attach, Shrink and Erase must not be called concurrently.
 func (m *FS) Shrink(n int, keep []string) error {
 	m.mu.Lock()
@@ -275,7 +275,7 @@ func (m *FS) Shrink(n int, keep []string) error {
 	}
 }
 
-// Erase removes the files in dir if they are those of a replica that was given up.
+// Erase removes the files in dir if they belong to a dropped replica.
 func (m *FS) Erase(dir string) error {
 	r, rec, err := m.examine(dir)
 	if err != nil || slices.Contains(m.state.Load().members, rec.ID) || slices.Contains(m.InUse(), dir) {

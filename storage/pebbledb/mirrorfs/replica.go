@@ -123,8 +123,8 @@ func (s *state) each(f func(*replica) error) []error {
 		func(i int) bool { return live[i].failure() == nil })
 }
 
-// all makes a change in every replica, and omits those in which the change fails. If it fails in all, as for a missing
-// file, the error goes to the caller. So does a lack of space in too many, if the change can be repeated.
+// all applies a change to every replica, and drops those in which the change fails. If it fails in all, as for a
+// missing file, the error goes to the caller. So does a lack of space in too many, if the change can be repeated.
 func (m *FS) all(repeatable bool, change func(*replica) error) error {
 	s := m.state.Load()
 	if err := m.check(s); err != nil {

@@ -52,7 +52,7 @@ func (n *Network) Cut(cut func(from, to string) bool) {
 	n.cut, n.changed = cut, make(chan struct{})
 }
 
-// Key returns the key of the node with an id.
+// Key returns the key of the node with the given id.
 func Key(id string) peer.Key { return sha256.Sum256([]byte(id)) }
 
 // Node starts a node. It replaces an earlier one with the same id.
@@ -76,7 +76,7 @@ func (n *Network) NodeWith(cfg peer.Config) (*peer.Node, error) {
 	return peer.New(cfg)
 }
 
-// Unplug makes a node lose all that it sends from now on.
+// Unplug drops all packets that a node sends from now on.
 func (n *Network) Unplug(id string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
