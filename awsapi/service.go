@@ -24,7 +24,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/topic"
 )
 
-// Service is all that the server must know about a service: its rows, and how to make its front end.
+// Service describes a service to the server: its rows, and how to create its front end.
 type Service struct {
 	table.Declaration
 	Open func(Environment) (awshttp.Service, error)

@@ -48,7 +48,7 @@ func checkBalancers(names, arns []string, sources []model.TrafficSourceIdentifie
 	return err
 }
 
-// changeBalancers attaches or detaches, as the name of the action says.
+// changeBalancers attaches or detaches load balancers, depending on the action name.
 func (c *call) changeBalancers(ctx context.Context, names, arns []string,
 	sources []model.TrafficSourceIdentifier) error {
 	if err := checkBalancers(names, arns, sources); err != nil {

@@ -107,7 +107,8 @@ func onStackIfNamed[In any](ctx context.Context, c *call, in In) (*call, error) 
 	return onStack(ctx, c, in)
 }
 
-// onAnyChangeSet finds a change set, which need not exist. An ARN decides the stack, whatever StackName says.
+// onAnyChangeSet finds a change set, which need not exist. If it is given by ARN, that determines the stack, and
+// StackName is ignored.
 func onAnyChangeSet[In any](ctx context.Context, c *call, _ In) (_ *call, err error) {
 	name, owner := c.Input().Get("ChangeSetName"), c.Input().Get("StackName")
 	if strings.HasPrefix(name, "arn:") {

@@ -26,7 +26,7 @@ const maxText = 1024
 // Recorder is the awshttp.Observer that records the calls of all front ends.
 type Recorder struct {
 	Region     string
-	Account    string     // gets the calls of unknown callers
+	Account    string     // the account that receives records of unauthenticated calls
 	Management *audit.Log // calls that are not about objects, if the caller is known or has changed something
 	Data       *audit.Log // all other calls, so that they cannot displace management events; nil drops them
 	Failed     func(error)
@@ -48,8 +48,8 @@ type members map[string]any
 
 func (m members) Members() map[string]any { return m }
 
-// ObserveServiceCall records what a service has done in a principal's name. Calls about objects are management events
-// too, because they are few.
+// ObserveServiceCall records a call that a service made on a principal's behalf. Calls about objects are management
+// events too, because they are few.
 func (c *Recorder) ObserveServiceCall(call *iam.ServiceCall) {
 	service, _, _ := strings.Cut(call.Action, ":")
 	e := &awshttp.Event{

@@ -73,7 +73,7 @@ func (s *service) getDimensionValues(
 	return out, err
 }
 
-// getTags returns the keys, or the values of one key. As at AWS, the empty value stands for usage without the key.
+// getTags returns the keys, or the values of one key. As in AWS, the empty value stands for usage without the key.
 func (s *service) getTags(
 	ctx context.Context, r *awsjson.Request, in *model.GetTagsRequest,
 ) (*model.GetTagsResponse, error) {

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// This file has the dialect of Eucalyptus's clients. docs/reference/eucalyptus.md describes that dialect.
+// This file contains the dialect of Eucalyptus's clients. docs/reference/eucalyptus.md describes that dialect.
 
 // eucalyptusActions returns the actions that AWS's model does not have.
 func (s *server) eucalyptusActions() map[string]action {

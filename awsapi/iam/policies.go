@@ -115,7 +115,7 @@ func encodeAttached(arn string) model.AttachedPolicy {
 	return model.AttachedPolicy{PolicyName: new(arn[strings.LastIndexByte(arn, '/')+1:]), PolicyArn: &arn}
 }
 
-// encodeDocument returns a document as clients decode it: by RFC 3986, where a plus sign is no space.
+// encodeDocument returns a document URL-encoded according to RFC 3986, where a plus sign is not a space.
 func encodeDocument(document string) *string {
 	return new(strings.ReplaceAll(url.QueryEscape(document), "+", "%20"))
 }

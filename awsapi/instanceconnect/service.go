@@ -39,7 +39,7 @@ type service struct {
 	userName  *regexp.Regexp
 }
 
-// New returns the front end of EC2 Instance Connect.
+// New returns the EC2 Instance Connect front end.
 func New(c awshttp.Config, resources Resources, guests *connect.Service) (awshttp.Service, error) {
 	s := &service{c, resources, guests, regexp.MustCompile(`^\w[\w@.-]{0,30}[\w$.-]?$`)}
 	m := model.Service() // AWS's model has no WebSockets

@@ -1,5 +1,5 @@
-// Package kms has the actions of AWS KMS. It converts their input and output, and asks for permission before it calls
-// core/identity/kms. To an account that may not use a key of another account, the key does not seem to exist.
+// Package kms contains the actions of AWS KMS. It converts their input and output, and asks for permission before it
+// calls core/identity/kms. To an account that may not use a key of another account, the key does not seem to exist.
 package kms
 
 import (

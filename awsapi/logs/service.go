@@ -75,7 +75,7 @@ type none = awsjson.None
 
 var errToken = loggroup.Invalid("The specified nextToken is invalid.")
 
-// call is a request with the group that it names. If it names none, the group has no name.
+// call is a request with the group that it names. If it specifies none, the group has no name.
 type call struct {
 	*loggroup.Service
 	tx table.Tx

@@ -31,7 +31,7 @@ type service struct {
 	id         string // ID of the organization
 }
 
-// New returns the front end of Organizations.
+// New returns the Organizations front end.
 func New(c awshttp.Config) (awshttp.Service, error) {
 	_, root := c.IAM.Root()
 	s := &service{c.IAM, root.Principal.AccountID, c.IAM.Organization(root.Principal.AccountID)}

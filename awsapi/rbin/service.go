@@ -28,7 +28,7 @@ type service struct {
 	region     string
 }
 
-// New returns the front end of the Recycle Bin.
+// New returns the Recycle Bin front end.
 func New(cfg awshttp.Config, c *recyclebin.Service) (awshttp.Service, error) {
 	s := &service{c, cfg.Region}
 	return awsjson.New(cfg, awsjson.API{

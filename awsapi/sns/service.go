@@ -137,7 +137,7 @@ func translate(err error) error {
 	return err
 }
 
-// sharedActions are those that a topic's policy can allow to other accounts.
+// sharedActions are the actions that a topic's policy can allow to other accounts.
 var sharedActions = []string{"AddPermission", "DeleteTopic", "GetTopicAttributes", "ListSubscriptionsByTopic",
 	"ListTagsForResource", "Publish", "Receive", "RemovePermission", "SetTopicAttributes", "Subscribe"}
 

@@ -124,7 +124,7 @@ type call struct {
 	q   *queue.Queue // nil if it does not exist
 }
 
-// sharedActions are those that a queue's policy can allow to other accounts.
+// sharedActions are the actions that a queue's policy can allow to other accounts.
 var sharedActions = []string{"SendMessage", "ReceiveMessage", "DeleteMessage", "ChangeMessageVisibility",
 	"GetQueueAttributes", "GetQueueUrl", "ListDeadLetterSourceQueues", "PurgeQueue"}
 

@@ -27,7 +27,7 @@ func owner(r *awsjson.Request, name string) string {
 	return r.Who.AccountID
 }
 
-// public returns all public parameters by their names.
+// public returns all public parameters by name.
 func (s *service) public(ctx context.Context) (map[string]*model.Parameter, error) {
 	images, err := s.images.ImageParameters(ctx)
 	if err != nil {

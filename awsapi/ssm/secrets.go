@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/parameter"
 )
 
-// secretPrefix begins the names that refer to the secrets of Secrets Manager.
+// secretPrefix is the prefix of parameter names that refer to the secrets of Secrets Manager.
 const secretPrefix = "/aws/reference/secretsmanager/"
 
 // getSecret reads a secret as the caller. The selector is a stage, or else the ID of a version.

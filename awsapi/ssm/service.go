@@ -74,7 +74,7 @@ func (s *service) find(r *awsjson.Request, given string, keys tags.Conditions) (
 	return c, err
 }
 
-// findAll is like find for each of some names, in their order and once each.
+// findAll is like find for each of the given names, in their order and once each.
 func (s *service) findAll(r *awsjson.Request, names []string) (all []call, _ error) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		c, err := s.find(r, name, nil)

@@ -1,6 +1,6 @@
-// Package provider has the resource types of CloudFormation. They are clients of the server's own API: each call is
-// checked, authorized and audited as if the stack's caller or role had sent it. The package knows neither how a service
-// stores its resources nor how stacks are stored.
+// Package provider contains the resource types of CloudFormation. They are clients of the server's own API: each call
+// is checked, authorized and audited as if the stack's caller or role had sent it. The package knows neither how a
+// service stores its resources nor how stacks are stored.
 //
 // The types that hold data or control access are written in Go with the services' typed requests (typed.go): instances,
 // volumes, launch templates, security groups with their rules, and KMS keys. Write any type that needs conditions or

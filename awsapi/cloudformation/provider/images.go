@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 )
 
-// imageMap begins the public parameters by which the operator maps the images of other clouds to images of this cloud.
-// The id of an image follows, or the word default.
+// imageMap is the prefix of the public parameters by which the operator maps the images of other clouds to images of
+// this cloud. The id of an image follows, or the word default.
 const imageMap = "/aws/service/aureole/image-map/"
 
 // imageHolders are the paths below the properties that may have an ImageId.
@@ -33,7 +33,7 @@ func (j *job) published(parameter string) string {
 	return ""
 }
 
-// ownImage returns the image that stands for the ImageId of a template. An image that the account can see is never
+// ownImage returns the image that replaces the ImageId of a template. An image that the account can see is never
 // replaced.
 func (j *job) ownImage(given string) string {
 	if name, ok := strings.CutPrefix(given, "resolve:ssm:"); ok && imageParameter.MatchString(name) {

@@ -114,7 +114,7 @@ func reserveRecords(j *job, keys []string) {
 	j.wait("the commit")
 }
 
-// applyRecords makes the resource's records match the desired ones, which are indexed by their keys. previous lists the
+// applyRecords makes the resource's records match the desired ones, which are indexed by key. previous lists the
 // records of the previous template.
 func applyRecords(j *job, wanted object, previous any) {
 	keys, unchanged := template.Names(wanted), texts(previous)
@@ -217,7 +217,7 @@ func zoneOf(j *job, p object) string {
 	return after(first(found), "/")
 }
 
-// groupRecords returns the records of a group by their keys.
+// groupRecords returns the records of a group by key.
 func groupRecords(j *job) object {
 	places, common := object{}, ""
 	if either(j.given["HostedZoneId"], j.given["HostedZoneName"]) != nil {

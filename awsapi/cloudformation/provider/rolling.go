@@ -20,8 +20,8 @@ const (
 
 // rollout is the state of a group's update.
 //
-// The server may die between a call and the commit of this state. So a change is first noted here, and made only when
-// the step is called again. Making it twice does no harm.
+// The server may die between a call and the commit of this state. So a change is first recorded here, and made only
+// when the step is called again. Repeating it is harmless.
 type rollout struct {
 	remnants
 	Step string

@@ -128,7 +128,8 @@ func observeGroup(j *job, d object) {
 	j.onlyGiven(d, "LifecycleHookSpecificationList", "LifecycleHookName")
 }
 
-// awaitCapacity waits until a group has launched its instances. Those that wait for a lifecycle hook count.
+// awaitCapacity waits until a group has launched its instances. Instances waiting for a lifecycle hook count as
+// launched.
 func awaitCapacity(j *job) {
 	missing := number(j.now()["DesiredCapacity"])
 	for _, instance := range list(j.now()["Instances"]) {

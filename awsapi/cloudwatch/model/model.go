@@ -1,4 +1,4 @@
-// Package model has the types of CloudWatch, generated from AWS's API model.
+// Package model contains the types of CloudWatch, generated from AWS's API model.
 package model
 
 //go:generate go run ../../../awshttp/gen -service cloudwatch

@@ -33,7 +33,7 @@ var resourceParameters = [...]resourceParameter{
 	{"TrustStoreArn", balancer.KindTrustStore},
 }
 
-// Named holds the tags of the resources that a request names, by their ARNs. A resource that does not exist has none.
+// Named holds the tags of the resources that a request names, by ARN. A resource that does not exist has none.
 type Named map[string]balancer.Tags
 
 // FindNamed sets c.Resource, and returns all resources that the request names. The error may say that one of them does
@@ -119,7 +119,7 @@ func OnNamedIfExists[In any](c *Call, in In) error {
 	return err
 }
 
-// Keys holds the values of condition keys, by their names in lower case.
+// Keys holds the values of condition keys, by lower-case name.
 type Keys map[string][]string
 
 // Add adds values to a key of Elastic Load Balancing, such as "scheme".
