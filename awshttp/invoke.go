@@ -106,7 +106,7 @@ func (r *Router) Invoke(ctx context.Context, caller Caller, service, action stri
 	return invoker.Invoke(ctx, caller, action, input)
 }
 
-// TagChange adds tags to a resource, or removes tags by their keys. One of Add and Remove is empty.
+// TagChange adds tags to a resource, or removes tags by key. One of Add and Remove is empty.
 type TagChange struct {
 	Resource arn.ARN
 	Add      tags.Set

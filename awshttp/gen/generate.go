@@ -47,7 +47,7 @@ type generator struct {
 	in, out     map[string]bool     // structures to decode; to encode
 	structs     []string            // all, sorted
 	enumNames   []string            // enumerations that requests are checked against
-	constraints map[string]string   // fields of the variables of type query.Constraint, by their names
+	constraints map[string]string   // fields of the variables of type query.Constraint, by name
 }
 
 func newGenerator(m *apiModel, built, unsupported []string) (*generator, error) {

@@ -85,7 +85,7 @@ func (d *Decoder) Check(n *Node, name string, required bool, c *Constraint) {
 	}
 }
 
-// listItem matches the name of an item of a list. AWS reports the fault of such a string as one of its list.
+// listItem matches the name of an item of a list. AWS reports a violation in such a string against its list.
 var listItem = regexp.MustCompile(`^(.*)\.\d+\.member$`)
 
 // fieldName returns a parameter's name as messages about constraints have it: Tags.member.1.Key is tags.1.member.key.

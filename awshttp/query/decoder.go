@@ -281,8 +281,8 @@ func (d *Decoder) Blob(n *Node, name string) []byte {
 	return b
 }
 
-// List returns the members of a list, sorted by their numbers, or nil if the request has no such list. In EC2 the
-// only member of a list needs no number, and gets the number 1 in the input.
+// List returns the members of a list, sorted by number, or nil if the request has no such list. In EC2 the only member
+// of a list needs no number, and gets the number 1 in the input.
 func (d *Decoder) List(n *Node, name string) []*Node { return d.list(n, name, d.form.dialect == EC2) }
 
 // FlatList is like List for a list that has EC2's form in any dialect.

@@ -82,8 +82,7 @@ func (n *Node) path() string {
 	return n.name
 }
 
-// members returns the members of a list, sorted by their numbers. If one has no number, it returns only that one, as
-// bad.
+// members returns the members of a list, sorted by number. If one has no number, it returns only that one, as bad.
 func (n *Node) members() (list []*Node, bad *Node) {
 	type numbered struct {
 		i   int

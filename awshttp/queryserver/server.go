@@ -54,7 +54,7 @@ type Service struct {
 
 	// Links are actions that need neither a version nor a signature. Without a signature, the principal is zero.
 	Links []string
-	// Files returns public documents by their paths.
+	// Files returns public documents by path.
 	Files map[string]func(context.Context) ([]byte, error)
 	// Put handles PUT requests below Paths, as the action Put. Nothing but the path authenticates them.
 	Put func(ctx context.Context, path, body string) error

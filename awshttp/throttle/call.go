@@ -20,7 +20,7 @@ const MaxBuffered = 32
 // connection. All errors are smaller, so a caller without permissions gains nothing by reading slowly.
 const SmallResponse = 64 << 10
 
-// LargeResponse is the size from which a response counts for [MaxResponseBytes].
+// LargeResponse is the size from which a response counts toward [MaxResponseBytes].
 const LargeResponse = 1 << 20
 
 // MaxResponseBytes is how many bytes the large responses of an account may take at once. As with MaxBuffered, the root

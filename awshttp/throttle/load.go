@@ -11,7 +11,7 @@ import (
 const (
 	// saturatedUse is the CPU utilization at which the process counts as saturated.
 	saturatedUse = 0.8
-	// sampledGoroutines is the number of scheduling decisions of which the Go runtime times one.
+	// sampledGoroutines is the runtime's sampling rate: it times one in this many scheduling decisions.
 	sampledGoroutines = 8
 	// spareThreads is how many more threads than processors may run goroutines while accounts compete. With 1, the
 	// p99 of a modest account beside a flood was a sixth higher, and with 0 twice as high.
