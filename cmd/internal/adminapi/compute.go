@@ -33,7 +33,7 @@ type Compute struct {
 	UsedMiB   int64 `json:"usedMiB"`
 
 	States    map[string]int `json:"states"`    // number of instances, without the terminated ones
-	Instances []Instance     `json:"instances"` // the first of them
+	Instances []Instance     `json:"instances"` // at most maxListed
 	Problems  []string       `json:"problems"`  // problems of the first few affected mirrored volumes and instances
 	// Examined is how many instances were examined for problems; 0 if all were.
 	Examined int `json:"examined,omitempty"`

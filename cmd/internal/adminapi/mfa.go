@@ -28,7 +28,7 @@ func (h *handler) resetMFA(r *http.Request) (any, error) {
 	return MFAReset{of.ARN, append([]string{}, serials...)}, err
 }
 
-// ResetMFA deletes the MFA devices of a user, and ends the user's sessions.
+// ResetMFA deletes the MFA devices of a user, and revokes the user's sessions.
 func (c *Client) ResetMFA(ctx context.Context, u MFAUser) (done MFAReset, err error) {
 	return done, c.call(ctx, http.MethodPost, "mfa/reset", u, &done)
 }

@@ -314,7 +314,7 @@ func (h *handler) plan(r *http.Request) (any, error) {
 		if c.Device == nil {
 			return nil, errs.New(errs.Invalid, "", "a device to add is missing")
 		}
-		if callOf(r).account != "" { // the plan would tell about any path of the server
+		if callOf(r).account != "" { // a plan would reveal information about arbitrary server paths
 			return nil, errs.New(errs.Invalid, "", "this addition cannot be planned, because "+socketOnly)
 		}
 		var err error

@@ -89,8 +89,8 @@ anything that it deletes or overwrites can be restored for --days days. The secr
 	return c
 }
 
-// create creates the key last, so that no backup can reach a bucket without its lock. After a failure, create removes
-// what it has made.
+// create sets up the bucket and its user. It creates the access key last, so that no backup can reach a bucket without
+// its lock. After a failure, create removes what it has made.
 func (b *backupBucket) create(ctx context.Context, r *remote.Client) (_ credentials, err error) {
 	s3 := func(method, query, body string, header queryclient.Params) func() error {
 		return func() error {

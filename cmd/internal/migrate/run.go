@@ -135,7 +135,7 @@ func (r *Run) add(skipped bool, kind, name, reason string) {
 	})
 }
 
-// printable limits a text of a source, and quotes the text if a terminal would interpret a part of it.
+// printable truncates text from the source, and quotes the text if a terminal would interpret a part of it.
 func printable(s string) string {
 	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(c rune) bool { return !strconv.IsGraphic(c) }) {
 		s = strconv.Quote(s[:min(len(s), maxText)])

@@ -39,7 +39,7 @@ func (s *Server) join(ctx context.Context) (err error) {
 	return s.node.CreateMasterKey()
 }
 
-// hasShare reports whether this node follows only its share of the records. Such a node serves no calls of accounts.
+// hasShare reports whether this node replicates only the records that concern it. Such a node serves no API calls.
 func (s *Server) hasShare() bool { return s.store.Share() != nil }
 
 func (s *Server) resumeNode(ctx context.Context) error {

@@ -184,7 +184,7 @@ func (s *Server) openRepair(ctx context.Context) (err error) {
 	return nil
 }
 
-// doubt returns why a blob without a record must not be taken for an orphan now.
+// doubt returns a reason why unreferenced blobs must not be treated as orphans right now, if there is one.
 func (s *Server) doubt() error {
 	if failure := s.index.Status().Failure; failure != "" {
 		return errors.New(failure)

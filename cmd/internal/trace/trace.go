@@ -44,7 +44,7 @@ type Query struct {
 
 // Page holds the requests that completed since the last poll.
 type Page struct {
-	Records []Record `json:"records"` // in the order of their ends
+	Records []Record `json:"records"` // in completion order
 	Dropped int      `json:"dropped"` // requests that matched, but did not fit into a buffer
 	Began   []string `json:"began"`   // the nodes that have kept nothing before this poll
 	Missing int      `json:"missing"` // nodes that have not responded

@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/queryclient"
 )
 
-// This file keeps a copy from allowing more than its original when something that denies is left behind.
+// This file ensures that a migrated resource never allows more than its original when a deny rule or policy cannot be
+// migrated.
 
 // guardPolicy names the inline policy that denies everything to a copy with incomplete policies.
 const guardPolicy = "aureole-incomplete"

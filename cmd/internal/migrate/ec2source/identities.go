@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// identities copies IAM. It comes after EC2, because policies name resources by their ids.
+// identities copies IAM. It comes after EC2, because policies name resources by id.
 func (m *migration) identities(ctx context.Context) {
 	if m.NoUsers {
 		return

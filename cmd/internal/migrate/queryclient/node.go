@@ -18,7 +18,7 @@ const (
 	maxDepth = 24
 )
 
-// ErrMalformed means that a response is no XML document within the limits.
+// ErrMalformed means that a response is not an XML document within the limits.
 var ErrMalformed = errors.New("the response is malformed or too large")
 
 // Node is an element of a response. A nil Node is an absent element, and its methods return zero values. A path is a

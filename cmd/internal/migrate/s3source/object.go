@@ -131,7 +131,7 @@ func (s *Source) complete(ctx context.Context, v version, o *migrate.Object) (er
 	return err
 }
 
-// shared reports whether an ACL has a grant for somebody else than the owner.
+// shared reports whether an ACL has a grant for anyone other than the owner.
 func (s *Source) shared(ctx context.Context, r s3client.Request) (bool, error) {
 	if s.MinIO || s.noACLs.Load() {
 		return false, nil

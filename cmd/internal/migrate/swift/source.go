@@ -1,4 +1,4 @@
-// Package swift makes an account of OpenStack Swift a source of a migration, by Swift's own API.
+// Package swift migrates from an OpenStack Swift account, using Swift's native API.
 //
 // After signing in, the package sends only GET and HEAD requests. The server is not trusted: responses have limits of
 // size and time, and no redirect is followed. The package needs the owner of the account, from whom no ACL is hidden.
