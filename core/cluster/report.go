@@ -107,8 +107,8 @@ func (s *Service) serveReport(_ context.Context, c *peer.Conn, request []byte) (
 	return json.Marshal(s.report())
 }
 
-// reports returns the reports of this node and of the other nodes that respond, by node id. Only the coordinator
-// gives an order.
+// reports returns the reports of this node and of the other nodes that respond, by node id. Only the coordinator passes
+// a repair order.
 func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo, order repairOrder) map[string]report {
 	s.follow(order)
 	request, _ := json.Marshal(order) // cannot fail

@@ -72,7 +72,7 @@ type Service struct {
 	round           atomic.Int64          // round number of the last repairOrder
 	differingShards atomic.Int64          // shards whose replicas differed at the last comparison
 	lostBodies      atomic.Int64          // objects with missing data at the last scrub
-	auditDelivery   atomic.Pointer[error] // the result of the last one
+	auditDelivery   atomic.Pointer[error] // result of the last audit log delivery
 
 	stop    context.CancelFunc
 	running sync.WaitGroup

@@ -81,7 +81,7 @@ type HostStatus struct {
 	Brief bool `json:"brief,omitempty"`
 }
 
-// HostInstance is an instance of a host. Other hosts are named by their ids.
+// HostInstance is an instance of a host. Other hosts are named by id.
 type HostInstance struct {
 	ID         string `json:"id"`
 	State      string `json:"state"`

@@ -135,7 +135,7 @@ func (q *Quarantine) Release(id string) bool {
 	return true
 }
 
-// enter reports whether an item may run. If the item that it returns is not nil, leave must follow.
+// enter reports whether an item may run. If the item that it returns is not nil, the caller must call leave.
 func (q *Quarantine) enter(job, account string, key any) (_ *Item, admitted bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -48,7 +48,7 @@ type Schedule struct {
 	Suspended bool      `json:"suspended,omitempty"` // see PrepareCopy
 
 	Made     time.Time `json:"made,omitzero"`   // the snapshot of the last backup, complete or not
-	Failed   time.Time `json:"failed,omitzero"` // the end of the last run, if that has failed
+	Failed   time.Time `json:"failed,omitzero"` // when the last run ended, if it failed
 	Failure  string    `json:"failure,omitempty"`
 	Verified time.Time `json:"verified,omitzero"`
 	Damaged  int       `json:"damaged,omitempty"` // files, by the last verification

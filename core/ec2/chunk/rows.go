@@ -25,7 +25,7 @@ const (
 	rowPageRefs = "chunk.r"
 )
 
-// RowPrefix is the prefix of the keys of all rows of this package.
+// RowPrefix is the key prefix of all rows in this package.
 const RowPrefix = "chunk."
 
 // Declaration declares the rows of this package.

@@ -75,7 +75,7 @@ func (s *Spot) mark(i *records.Instance) {
 	}
 }
 
-// DefaultType is the instance type that EC2 uses if the request names none.
+// DefaultType is the instance type that EC2 uses if the request specifies none.
 const DefaultType = "m1.small"
 
 // InterfaceRequest describes a network interface to make, or names an existing one to attach.

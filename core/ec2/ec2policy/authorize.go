@@ -68,7 +68,7 @@ func (a *Authorizer) Resume(ctx context.Context, author iam.Author) (Caller, err
 	return Caller{Principal: who, Keys: Keys(author.Keys)}, err
 }
 
-// Keys holds the values of condition keys, by their names in lower case.
+// Keys holds the values of condition keys, by lower-case name.
 type Keys map[string][]string
 
 // Set sets the key ec2:name, unless there is no value.

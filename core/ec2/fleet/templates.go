@@ -8,9 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 )
 
-// pin makes a plan refer to its templates by their IDs, because a user could otherwise delete a template and recreate
-// it with other content under the same name. A name that the fleet had before keeps its meaning. before is nil for a
-// new fleet.
+// pin makes a plan refer to its templates by ID, because a user could otherwise delete a template and recreate it with
+// other content under the same name. A name that the fleet had before keeps its meaning. before is nil for a new fleet.
 func (s *Service) pin(ctx context.Context, account string, plan *launch.Plan, before *Fleet) error {
 	plan.Templates = slices.Clone(plan.Templates)
 	for n := range plan.Templates {

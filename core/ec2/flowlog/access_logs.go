@@ -22,7 +22,7 @@ func (s *Service) accessLogPrincipal(f *File) iam.Principal {
 	return who
 }
 
-// Takes reports whether the bucket would take a file of an access log.
+// Takes reports whether the bucket would accept an access log file.
 func (s *Service) Takes(ctx context.Context, f *File) (bool, error) {
 	if strings.Count(f.Key, reservedName+"/") != 1 { // the prefix could name another account
 		return false, nil

@@ -106,7 +106,7 @@ func (s *Service) principal(account string) iam.Principal {
 	}}
 }
 
-// permit returns nil once the bucket of a flow log takes its files.
+// permit returns nil once the bucket of a flow log accepts its files.
 func (s *Service) permit(ctx context.Context, who iam.Principal, l *network.FlowLog) error {
 	bucket, prefix := location(l)
 	err := s.Objects.MayPut(ctx, s.principal(l.Account), bucket, key(l, s.Region, time.Now()))

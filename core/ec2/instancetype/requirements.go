@@ -20,7 +20,7 @@ func (r Range) has(x float64) bool { return opt.Or(r.Min, x) <= x && x <= opt.Or
 type Requirements struct {
 	VCpuCount, MemoryMiB, MemoryGiBPerVCpu, NetworkInterfaceCount, NetworkBandwidthGbps Range `json:",omitzero"`
 
-	AllowedInstanceTypes, ExcludedInstanceTypes []string `json:",omitempty"` // * stands for any text
+	AllowedInstanceTypes, ExcludedInstanceTypes []string `json:",omitempty"` // * matches any text
 	CPUManufacturers, InstanceGenerations       []string `json:",omitempty"`
 	BurstablePerformance                        string   `json:",omitempty"`
 

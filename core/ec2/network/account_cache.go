@@ -242,7 +242,7 @@ func readAccount(ctx context.Context, s *Service, account string) ([]storedRow, 
 	} else if err != nil {
 		return nil, err
 	}
-	// The index comes first, because it must not lack a row that is deleted only after the snapshot.
+	// Read the index first, because it must not lack a row that is deleted only after the snapshot.
 	names, err := listed(ctx, s, termAccount+account)
 	if err != nil {
 		return nil, err

@@ -333,8 +333,7 @@ type RuleDescription struct {
 	Description string
 }
 
-// DescribeRules changes the descriptions of rules of one direction. The rules are given by their content or by their
-// ids.
+// DescribeRules changes the descriptions of rules of one direction. The rules are given by their content or by id.
 func (s *Service) DescribeRules(
 	ctx context.Context, account, id string, egress bool, specs []RuleSpec, byID []RuleDescription,
 ) error {

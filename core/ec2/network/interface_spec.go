@@ -47,7 +47,7 @@ type Attach struct {
 // ResourceName is the host name type for names that contain the instance id.
 const ResourceName = "resource-name"
 
-// DefaultSubnet returns the subnet for a launch that names none. An empty zone means the first that has one.
+// DefaultSubnet returns the subnet for a launch that specifies none. An empty zone means the first that has one.
 func (s *Service) DefaultSubnet(account, zone string) (*Subnet, error) {
 	defer s.mu.RUnlock()
 	if err := s.rlockLoaded(only(account)); err != nil {

@@ -182,7 +182,7 @@ func (c compact) routedAddresses() []netip.Addr {
 	return all
 }
 
-// automaticAddresses returns 1 if the interface has a public address that is no Elastic IP, and otherwise 0.
+// automaticAddresses returns 1 if the interface has a public address that is not an Elastic IP, and otherwise 0.
 func (c compact) automaticAddresses() int {
 	if all := c.template.Addresses; len(all) > 0 && all[0].Allocation == "" &&
 		(c.hasPublic || all[0].Public.IsValid()) {

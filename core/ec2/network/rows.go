@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// RowPrefix is the prefix of the keys of all rows of this package.
+// RowPrefix is the key prefix of all rows in this package.
 const RowPrefix = "net."
 
 // The prefixes of the rows that compute-only hosts may write.

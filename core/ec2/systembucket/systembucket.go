@@ -24,7 +24,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Buckets creates buckets, and decides on the use of a key in a bucket.
+// Buckets creates buckets, and authorizes access to a key in a bucket.
 type Buckets interface {
 	CreateBucket(context.Context, iam.Principal, object.CreateBucketInput) (object.Bucket, error)
 	Authorize(ctx context.Context, who iam.Principal, action, bucket, key string) (object.Bucket, error)

@@ -72,7 +72,7 @@ func storeAddresses(ctx context.Context, cfg *Config, h records.Host) error {
 	return err
 }
 
-// setAddresses sets the fields of a host's record that follow from the addresses of this machine.
+// setAddresses sets the fields of a host's record that are derived from the addresses of this machine.
 func setAddresses(cfg *Config, h *records.Host) {
 	h.Address, h.OtherAddresses, h.LANs, h.NoIPv6 = cfg.Address(), nil, nil, false
 	h.CanRelay = h.Address != "" && cfg.Net != nil

@@ -29,7 +29,7 @@ const (
 	allRows   reach = iota
 	oneRow          // the key is the prefix
 	byID            // any row, but no scan
-	ownRow          // the id of the host ends the key
+	ownRow          // the key ends with the host ID
 	ownRows         // the id of the host and a slash follow the prefix
 	byAccount       // an account that the host works for follows the prefix
 )

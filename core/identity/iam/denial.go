@@ -51,7 +51,7 @@ func (d *Denial) ForCaller() *Denial {
 	return &told
 }
 
-// Why returns the end of AWS's message.
+// Why returns the reason suffix of AWS's access denied message.
 func (d *Denial) Why() string {
 	switch {
 	case !d.Explicit:

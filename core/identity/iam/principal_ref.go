@@ -60,7 +60,7 @@ func (s *Service) Principal(_ context.Context, ref PrincipalRef) (Principal, err
 	return Principal{}, e
 }
 
-// RequestKeys are the condition keys of a request, by their names in lower case. They implement Facts.
+// RequestKeys are the condition keys of a request, by lower-case name. They implement Facts.
 type RequestKeys map[string][]string
 
 // Conditions implements Facts.

@@ -16,7 +16,7 @@ import (
 // RowPrefix begins all rows of this package.
 const RowPrefix = "iam."
 
-// CertificateRowPrefix is the prefix of the keys of server certificates.
+// CertificateRowPrefix is the key prefix of server certificates.
 const CertificateRowPrefix = "iam.e"
 
 // Rows of the control shard. Other packages keep rows there too, hence the common prefix. All account ids have the same

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// This file has the lookups that do not begin with an account, or that must not load one. While the directory has all
-// accounts they read only memory. Otherwise they read single rows, or an index.
+// This file contains the lookups that do not begin with an account, or that must not load one. While the directory has
+// all accounts they read only memory. Otherwise they read single rows, or an index.
 
 // term returns a term of the index.
 func term(field, value string) string { return field + "/=" + url.PathEscape(value) }

@@ -34,8 +34,8 @@ type Config struct {
 
 	// Replica is the node's own copy of Store, which can be read without a quorum; nil means Store.
 	Replica kv.Store
-	// CacheBytes bounds the accounts in memory; 0 means DefaultCacheBytes. A row counts for its stored size and 256
-	// bytes, and an account for at most 1 MiB. A compute-only host keeps all that it follows.
+	// CacheBytes bounds the accounts in memory; 0 means DefaultCacheBytes. A row is charged its stored size and 256
+	// bytes, and an account at most 1 MiB. A compute-only host keeps all rows that it replicates.
 	CacheBytes int
 
 	DemandMFA Demand // whose sign-ins need MFA; "" means nobody's

@@ -121,7 +121,7 @@ func (s *Service) Credential(_ context.Context, accessKeyID, token string, now t
 		r.account.Touch()
 		return r.credential, nil
 	}
-	// The generation comes first, so that a change from now on makes the result stale.
+	// Read the generation first, so that a change from now on makes the result stale.
 	r := &resolvedSession{generation: s.cache.generation.Load()}
 	p, err := s.sessionPrincipal(ses)
 	if err != nil {

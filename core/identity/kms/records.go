@@ -55,7 +55,7 @@ type Grant struct {
 // Grantee is a principal that a grant names.
 type Grantee struct {
 	ARN string `msg:"a,omitempty"`
-	// of the user or role, so that a later principal of the same name gets nothing; empty for an account
+	// unique ID of the user or role, so that a later principal of the same name gets nothing; empty for an account
 	ID string `msg:"i,omitempty"`
 }
 

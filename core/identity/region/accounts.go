@@ -135,7 +135,7 @@ func (s *Service) LiftGuard(ctx context.Context, id string, d time.Duration) err
 }
 
 // Recover revokes the credentials of an account that the former peer knows or may have made, and returns a new access
-// key of the account's root. The pair must have been cut.
+// key of the account's root. The regions must already be unpaired.
 func (s *Service) Recover(ctx context.Context, id string) (iam.AccessKey, error) {
 	if a, ok := s.now().accounts[id]; !ok {
 		return iam.AccessKey{}, notShared(id)

@@ -141,8 +141,8 @@ func (l *Ledger) Used(ctx context.Context, account string) (int64, error) {
 	return used, controlstore.Failed("budget.Used", err)
 }
 
-// Total returns how many bytes the rows of all accounts count for, and the part of the account that has most.
-// These are estimates if there are more numerous rows than the Ledger remembers.
+// Total returns the bytes charged to all accounts, and to the largest account. These are estimates if there are more
+// numerous rows than the Ledger caches.
 func (l *Ledger) Total() (all, largest int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

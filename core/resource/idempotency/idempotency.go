@@ -44,7 +44,7 @@ const ParameterMismatch errs.Reason = "IdempotentParameterMismatch"
 // Retention is the minimum time for which a client token is stored.
 const Retention = 48 * time.Hour
 
-// RowPrefix is the prefix of the keys of all rows of this package.
+// RowPrefix is the key prefix of all rows in this package.
 const RowPrefix = "idem.t"
 
 const (

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// InboxPrefix is the prefix of the keys of records.
+	// InboxPrefix is the key prefix of records.
 	InboxPrefix = "meter.i"
 	// Schema encodes records and readings.
 	Schema controlstore.Schema = 1

@@ -25,12 +25,12 @@ var (
 	Requests  = Unit{Name: "Requests", FOCUS: "Requests", Size: 1}
 )
 
-// MonthsOf returns the unit for things that have a price by the month. thing is a noun in the singular.
+// MonthsOf returns the unit for resources that are priced per month. thing is a noun in the singular.
 func MonthsOf(thing string) Unit {
 	return Unit{Name: thing + "-Month", FOCUS: thing + "-Months", Size: 1, Monthly: true}
 }
 
-// Product is a service as a bill names it. Closed months need their usage types, so none may ever be removed.
+// Product describes how a service appears on a bill. Closed months need their usage types, so none may ever be removed.
 type Product struct {
 	Service               string // service of its resources
 	Code                  string // in price lists: "AmazonS3"
@@ -42,7 +42,7 @@ type Product struct {
 	Signing, Calls string
 	// Chunked indicates that a call is billed by the [Chunks] of its request or its response, whichever is larger.
 	Chunked bool
-	// Actions holds the usage types of single actions, by their names. They take precedence over Calls.
+	// Actions holds the usage types of single actions, by name. They take precedence over Calls.
 	Actions map[string]string
 }
 

@@ -33,8 +33,8 @@ type Declaration struct {
 // SealedRows describes rows that contain secrets which are sealed with the master key.
 type SealedRows struct {
 	Prefix string
-	// Rewrite decodes a row, calls visit for each sealed secret in it, and returns the row with what visit has left
-	// there. It may return nil if it has not called visit.
+	// Rewrite decodes a row, calls visit for each sealed secret in it, and returns the row with visit's changes. It may
+	// return nil if it has not called visit.
 	Rewrite func(row, value []byte, visit func(context string, sealed *[]byte)) ([]byte, error)
 	// Guard, if not empty, is a row without a value whose revision the package's own changes depend on, instead of the
 	// revisions of the rows that they write.

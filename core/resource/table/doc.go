@@ -1,4 +1,4 @@
-// Package table lets a service declare its rows once, so that everything else follows from the declaration.
+// Package table lets a service declare its rows once, so that everything else is derived from the declaration.
 //
 // # The problem
 //

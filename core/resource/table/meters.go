@@ -18,7 +18,7 @@ func OnePerRecord[T any](usageType string) func(*T) []meter.Level {
 	return func(*T) []meter.Level { return meter.One(usageType) }
 }
 
-// OnlyCounts is the Usage of a table whose resources hold nothing, but get counts of a meter.Tally.
+// OnlyCounts is the Usage of a table whose resources have no usage levels, only counts from a meter.Tally.
 func OnlyCounts[T any](*T) []meter.Level { return nil }
 
 func (t *Table[T]) readUsage(name string, value []byte) (r meter.Reading, _ error) {

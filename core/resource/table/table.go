@@ -203,7 +203,7 @@ func supersede(b *kv.Batch, n int) {
 	}), later...)
 }
 
-// Range selects records of an account by their names. The zero value selects all.
+// Range selects records of an account by name. The zero value selects all.
 type Range struct {
 	Prefix string
 	From   string // the least name

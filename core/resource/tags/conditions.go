@@ -5,9 +5,8 @@ import (
 	"strings"
 )
 
-// Conditions holds the values of IAM's condition keys, by their names in lower case. Condition keys ignore case, but
-// the tags of most services do not. Tags that differ only in case give one key several values, so that none of them
-// hides another.
+// Conditions holds the values of IAM's condition keys, by lower-case name. Condition keys ignore case, but the tags of
+// most services do not. Tags that differ only in case give one key several values, so that none of them hides another.
 type Conditions = map[string][]string
 
 // OfRequest returns the condition keys for the tags that a request gives.

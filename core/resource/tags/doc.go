@@ -1,4 +1,4 @@
-// Package tags has the rules and the condition keys for tags, and stores the tags of all kinds of EC2 resources.
+// Package tags contains the rules and the condition keys for tags, and stores the tags of all kinds of EC2 resources.
 //
 // # Guarantees
 //

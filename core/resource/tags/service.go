@@ -29,7 +29,7 @@ func NewService(store kv.Store, owners ...Owner) *Service {
 	return &Service{store: store, owners: owners}
 }
 
-// InvalidID is the reason of errors for ids that no owner knows.
+// InvalidID is the error reason for ids that no owner knows.
 const InvalidID errs.Reason = "InvalidID"
 
 // Create adds tags to resources. It replaces the values of keys that they have already.

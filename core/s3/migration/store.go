@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The rows have JSON. Their keys name no account, so they count for no budget.
+// The rows hold JSON. Their keys contain no account, so they are not charged to any budget.
 const (
 	rowReport = "migration.r/" // id -> Report
 	rowClaim  = "migration.b/" // bucket/id -> claimRecord

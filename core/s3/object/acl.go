@@ -105,7 +105,7 @@ type ACLInput struct {
 	Canned string
 	Grants []Grant
 	Given  bool   // the request has a list of grants, which may be empty
-	Owner  string // canonical ID of the owner in the document; "" if it names none
+	Owner  string // canonical ID of the owner in the document; "" if it specifies none
 	// the grants came from headers, whose error messages name grantee fields differently than XML documents
 	ByName bool
 }

@@ -18,7 +18,7 @@ type bucket struct {
 	revision kv.Index // revision of that row when it was read
 	versions []byte   // keys of the counters that every write changes
 	bytes    []byte
-	class    uint8          // storage class of new objects when the request names none
+	class    uint8          // storage class of new objects when the request specifies none
 	settings *bucketConfigs // never nil
 }
 

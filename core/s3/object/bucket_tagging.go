@@ -49,7 +49,7 @@ func (s *BucketService) setBucketTags(
 	if err != nil {
 		return err
 	}
-	// The tags of a stack stay. A client may send them back as it has read them.
+	// CloudFormation's stack tags are preserved. A client may send them back as it has read them.
 	system := slices.DeleteFunc(slices.Clone(b.Tags), func(t tagging.Tag) bool { return !isSystemTag(t) })
 	tags = slices.DeleteFunc(slices.Clone(tags), func(t tagging.Tag) bool { return slices.Contains(system, t) })
 	if err := checkTags(s.dialect, tags, tagging.MaxOfBucket); err != nil {
@@ -101,7 +101,7 @@ func (s *BucketService) TagResource(ctx context.Context, who iam.Principal, buck
 	return failed("object.TagResource", bucket, err)
 }
 
-// UntagResource removes tags of a bucket by their keys. Keys that the bucket does not have are ignored.
+// UntagResource removes tags of a bucket by key. Keys that the bucket does not have are ignored.
 func (s *BucketService) UntagResource(ctx context.Context, who iam.Principal, bucket string, names []string) error {
 	q := accessRequest{action: actUntagResource, context: tagContext(nil, names)}
 	err := s.updateBucketTags(ctx, &who, bucket, q, func(now []tagging.Tag) ([]tagging.Tag, error) {

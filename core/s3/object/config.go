@@ -70,7 +70,7 @@ type Config struct {
 	MinimumTransition string
 	RestoreDelay      time.Duration // time that it takes to restore an archived version
 
-	Ownership   Ownership // ownership of new buckets whose request names none
+	Ownership   Ownership // ownership of new buckets whose request specifies none
 	BlockPublic bool      // enable all four settings of the public access block for new buckets
 
 	Node   string // name of this node in a cluster; empty if no other node uses the metadata store

@@ -15,7 +15,7 @@ const (
 	actPutDefaultClass = "s3:PutBucketDefaultStorageClass"
 )
 
-// DefaultStorageClass returns the storage class of new objects in a bucket when the request names none.
+// DefaultStorageClass returns the storage class of new objects in a bucket when the request specifies none.
 func (s *ConfigService) DefaultStorageClass(ctx context.Context, who iam.Principal, bucket string) (string, error) {
 	b, err := s.access.authorizeBucket(ctx, &who, actGetDefaultClass, bucket, "")
 	if err == nil {

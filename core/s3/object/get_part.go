@@ -127,7 +127,7 @@ func (s *UploadService) readPart(
 }
 
 // partOfObject returns a part of the object that an upload became. If there is no such object any more, it returns the
-// error absence.
+// error passed as absence.
 func (s *UploadService) partOfObject(
 	ctx context.Context, who *iam.Principal, b *bucket, in *GetPartInput, absence error,
 ) (*uploadedPart, error) {

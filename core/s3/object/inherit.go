@@ -29,7 +29,8 @@ func (az *authorizer) allowValues(
 	return nil
 }
 
-// mayKeep checks that a principal may give the key of the transaction all that a rename keeps of its source.
+// mayKeep checks that a principal may set, on the destination key, every attribute that a rename carries over from the
+// source.
 func (tx *keyTx) mayKeep(who *iam.Principal, source string, r *record) error {
 	az, ctx, b := tx.writer.access, tx.ctx, tx.b
 	if err := az.allow(ctx, who, actGetObject, b, source); err != nil { // it may have changed since the first check

@@ -189,8 +189,8 @@ func (a *Alarm) logAction(b *kv.Batch, p pending, err error) {
 // performer performs actions for as long as this node is the coordinator.
 type performer struct {
 	*Service
-	// throttled has for each id with failing actions how long they have waited for the rate limit. That time does not
-	// count towards retryFor.
+	// throttled records, for each id with failing actions, how long they have waited for the rate limit. That time does
+	// not count towards retryFor.
 	throttled sync.Map
 }
 

@@ -227,7 +227,7 @@ func (l *Log) adopt(ctx context.Context, from *Log) error {
 		return err
 	}
 	defer unlock()
-	taken := map[int64]bool{} // a cursor knows files by their numbers
+	taken := map[int64]bool{} // a cursor knows files by number
 	l.mu.Lock()
 	for _, f := range l.files() {
 		taken[f.number] = true

@@ -61,7 +61,7 @@ func (s *Service) listKeys(ctx context.Context, add func(string)) error {
 	})
 }
 
-// changedKeys adds the groups that a commit has written, and those for which it has news of an instance, a host, a
+// changedKeys adds the groups that a commit has written, and those affected by its changes to an instance, a host, a
 // template or a health check.
 func (s *Service) changedKeys(ctx context.Context, commit kv.Event, add func(string)) error {
 	for _, row := range commit.Deletes {

@@ -112,7 +112,7 @@ func (e *edit) scaleSimply(p *Policy, what string) {
 	e.setDesired(e.clamp(p.adjust(e.Desired, *p.Adjustment)), *cmp.Or(p.Cooldown, &e.DefaultCooldown), what)
 }
 
-// warm returns the capacity that a metric already reflects, and whether further members are on their way there.
+// warm returns the capacity that a metric already reflects, and whether further members are warming up.
 func (e *edit) warm(p *Policy, atLeast int) (capacity int, warming bool) {
 	warmup := seconds(max(*cmp.Or(p.Warmup, e.DefaultWarmup, &e.DefaultCooldown), atLeast))
 	n := e.capacity(func(m *Member) bool { return m.inService() && e.now.Sub(m.Since) >= warmup })

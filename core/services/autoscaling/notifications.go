@@ -32,7 +32,7 @@ const (
 	timeLayout = "2006-01-02T15:04:05.000Z"
 )
 
-// NotificationTypes returns the events of which a group can tell a topic.
+// NotificationTypes returns the events that a group can publish to a topic.
 func NotificationTypes() []string {
 	return []string{launchEvent, launchEvent + "_ERROR", terminateEvent, terminateEvent + "_ERROR", testEvent}
 }

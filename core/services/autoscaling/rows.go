@@ -114,7 +114,7 @@ type edit struct {
 
 	lastStored uint64             // the number of the newest activity before the change
 	added      []*Activity        // activities newer than lastStored
-	progress   map[uint64]outcome // progress of activities, by their numbers
+	progress   map[uint64]outcome // progress of activities, by number
 	removed    bool
 }
 

@@ -290,7 +290,7 @@ func vpcOf(nets *network.Account, g *Group) string {
 	return ""
 }
 
-// resolve returns the sizes that a group would have. New bounds take the desired capacity with them.
+// resolve returns the sizes that a group would have. The desired capacity is clamped to new bounds.
 func (z Sizes) resolve(g *Group) (least, most, desired int, err error) {
 	least, most = *cmp.Or(z.Min, &g.Min), *cmp.Or(z.Max, &g.Max)
 	switch desired = *cmp.Or(z.Desired, new(min(max(g.Desired, least), most))); {

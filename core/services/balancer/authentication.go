@@ -101,7 +101,7 @@ func (b *Balancer) Open(sealer *iam.Sealer, sealed []byte) (iam.Secret, error) {
 	return sealer.Open(string(BalancerRow(b.Account, b.ID)), sealed)
 }
 
-// AuthenticatingRules returns the rules that have OIDC or JWT, by their IDs.
+// AuthenticatingRules returns the rules that have OIDC or JWT, by ID.
 func (b *Balancer) AuthenticatingRules() map[string]*Rule {
 	all := map[string]*Rule{}
 	for _, l := range b.Listeners {

@@ -309,8 +309,9 @@ type TargetGroup struct {
 	SlowStartSeconds int    `json:",omitempty"` // for how long the share of a target grows once it is healthy
 	CrossZone        string `json:",omitempty"` // true or false; empty means as the load balancer says
 	// healthy-target threshold below which unhealthy targets get traffic too
-	FailOpen    Threshold `json:",omitzero"`
-	DNSFailover Threshold `json:",omitzero"` // below which the address of a zone leaves DNS
+	FailOpen Threshold `json:",omitzero"`
+	// healthy-target threshold below which a zone's address is removed from DNS
+	DNSFailover Threshold `json:",omitzero"`
 	// KeepUnhealthy keeps a Network Load Balancer's connections open when their target becomes unhealthy: for
 	// UnhealthySeconds, or indefinitely if that is 0.
 	KeepUnhealthy    bool `json:",omitempty"`

@@ -72,7 +72,7 @@ func (tx *Tx) DefaultSubnets(zones []string) (all []Subnet, _ error) {
 }
 
 // DefaultSecurityGroups returns, for the conditions of policies, the security group that a load balancer in the given
-// subnets gets if the request names none. A group that has yet to be created has no id, so its name is returned.
+// subnets gets if the request specifies none. A group that has yet to be created has no id, so its name is returned.
 func (tx *Tx) DefaultSecurityGroups(t Type, subnets []string) []string {
 	for _, id := range subnets {
 		if s := tx.nets.Subnet(id); s != nil && t != Network {

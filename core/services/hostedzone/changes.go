@@ -101,7 +101,7 @@ func (b *batch) apply(c Change) error {
 	return nil
 }
 
-// finish checks the set of a change against the final state of the zone, and stores the set if that state has it.
+// finish checks a changed record set against the final state of the zone, and stores the set if that state has it.
 func (b *batch) finish(r *RecordSet) error {
 	all := b.byName[r.Name]
 	if r.Name == b.zone.Name && (r.Type == "NS" || r.Type == "SOA") && !slices.ContainsFunc(all, r.sameType) {

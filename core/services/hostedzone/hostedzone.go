@@ -37,7 +37,7 @@ import (
 )
 
 var (
-	// Zones holds the zones by their IDs. Each change of a zone's records also writes the zone.
+	// Zones holds the zones by ID. Each change of a zone's records also writes the zone.
 	Zones = table.Table[Zone]{
 		Prefix: "dns.z", Authority: zoneAuthority,
 		Quota:     quota.Define(quota.Spec{Name: "hosted-zones", Default: 500, Reason: "TooManyHostedZones"}),
@@ -45,7 +45,7 @@ var (
 		Resources: func(z *Zone, found func(string, tags.Set)) { found("hostedzone/"+z.ID, tags.FromMap(z.Tags)) },
 		Usage:     table.OnePerRecord[Zone](zoneUsage),
 	}
-	// Checks holds the health checks by their IDs.
+	// Checks holds the health checks by ID.
 	Checks = table.Table[Check]{
 		Prefix: "dns.h", NoAuthority: true,
 		Quota:     quota.Define(quota.Spec{Name: "health-checks", Default: 200, Reason: "TooManyHealthChecks"}),
@@ -53,9 +53,9 @@ var (
 		Resources: func(c *Check, found func(string, tags.Set)) { found("healthcheck/"+c.ID, tags.FromMap(c.Tags)) },
 		Usage:     table.OnePerRecord[Check](checkUsage),
 	}
-	// Statuses holds the results of the health checks, by their IDs.
+	// Statuses holds the results of the health checks, by ID.
 	Statuses = table.Table[Status]{Prefix: "dns.s", NoAuthority: true}
-	// DelegationSets holds the reusable delegation sets by their IDs.
+	// DelegationSets holds the reusable delegation sets by ID.
 	DelegationSets = table.Table[DelegationSet]{
 		Prefix: "dns.n", NoAuthority: true,
 		Quota: quota.Define(quota.Spec{Name: "delegation-sets", Default: 100, Reason: "LimitsExceeded"}),

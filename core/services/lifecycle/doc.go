@@ -7,7 +7,7 @@
 //   - Every change is an EC2 call by the policy's role, which is authorized and audited like any other.
 //   - A backup gets reserved tags in the commit that creates it. These tags are the only list of a policy's backups, so
 //     a crash neither loses a backup nor makes it twice, and nobody can pass a snapshot off as a backup.
-//   - Only complete backups count for retention. The newest complete backup of a target stays, unless the policy has
+//   - Only complete backups count toward retention. The newest complete backup of a target stays, unless the policy has
 //     ExtendDeletion. Nothing is deleted while clock skew is suspected.
 //   - The destination region expires its copies independently, and always keeps the newest copy of each target. The
 //     paired region can ask for further copies, and for nothing else.

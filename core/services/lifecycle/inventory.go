@@ -159,7 +159,7 @@ func (p *Plan) selects(have tags.Set) bool {
 	return p.Default && !hasAny(have, p.ExcludeTags) || hasAny(have, p.TargetTags)
 }
 
-// readTargets returns all volumes or all instances of an account, by their ids.
+// readTargets returns all volumes or all instances of an account, by id.
 func (s *Service) readTargets(ctx context.Context, account string, p *Plan) (map[string]*target, error) {
 	all := map[string]*target{}
 	if p.Instances {

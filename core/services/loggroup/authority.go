@@ -14,7 +14,8 @@ func policyAuthority(_ string, stored *[]Policy) (all []table.Authority) {
 	return all
 }
 
-// retentionWork, followed by the name of a log group, names the expiration of its events in a recovery.
+// retentionWork, followed by the name of a log group, identifies the expiration of its events during compromise
+// recovery.
 const retentionWork = "logs:retention/"
 
 func retentionAuthority(group string, _ *struct{}) []table.Authority {

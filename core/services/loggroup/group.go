@@ -35,7 +35,7 @@ import (
 )
 
 const (
-	// InvalidParameter is the reason of errors for bad input.
+	// InvalidParameter is the error reason for bad input.
 	InvalidParameter errs.Reason = "InvalidParameterException"
 	notFound         errs.Reason = "ResourceNotFoundException"
 	limitExceeded    errs.Reason = "LimitExceededException"

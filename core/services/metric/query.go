@@ -22,7 +22,7 @@ const (
 	restPerStep = 2 * time.Microsecond
 )
 
-// Query is a metric, or an expression of metric math that refers to other queries by their IDs.
+// Query is a metric, or an expression of metric math that refers to other queries by ID.
 type Query struct {
 	ID         string // begins with a lower-case letter
 	Stat       *Stat  `json:",omitempty"`

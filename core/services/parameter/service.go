@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// DefaultKey is the KMS key of a SecureString whose request names none.
+// DefaultKey is the KMS key of a SecureString whose request specifies none.
 const DefaultKey = "alias/aws/ssm"
 
 // Service writes and reads the parameter values. It has no state of its own, and is safe for concurrent use.

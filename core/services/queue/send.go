@@ -60,7 +60,7 @@ func checkToken(name string, id *string) error {
 		name+" can only include alphanumeric and punctuation characters. 1 to 128 in length.")
 }
 
-// CheckRange returns an error if a parameter is present and not from 0 to most.
+// CheckRange returns an error if a parameter is present and outside the range [0, most].
 func CheckRange(name string, n *int, most int) error {
 	if n != nil && (*n < 0 || *n > most) {
 		return InvalidParameter(name, *n, fmt.Sprintf("Must be >= 0 and <= %d, if provided.", most))

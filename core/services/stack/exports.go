@@ -21,7 +21,7 @@ import (
 type Export struct {
 	Stack     string // ARN
 	Value     string
-	Importers map[string]string `json:",omitempty"` // names of stacks, by their ids
+	Importers map[string]string `json:",omitempty"` // names of stacks, by id
 }
 
 // Exports calls yield with the exports of an account after a name, and with their names.

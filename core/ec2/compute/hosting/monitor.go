@@ -19,7 +19,7 @@ import (
 const (
 	manyOverdue   = 10              // hosts
 	settleTime    = 3 * time.Second // how long the monitor waits after a sign of overload
-	maxDelay      = time.Minute     // the longest that the end of a lease is put off
+	maxDelay      = time.Minute     // maximum postponement of a lease's expiry
 	lossesPerTick = 25              // how many leases end in one tick
 )
 

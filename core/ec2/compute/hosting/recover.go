@@ -152,8 +152,8 @@ func orderRemovals(tx *records.Tx, i *records.Instance) {
 	}
 }
 
-// RecoveryHosts returns where the instances of one host would start if it were lost now, by their ids. Those that would
-// find no capacity are omitted.
+// RecoveryHosts returns where the instances of one host would start if it were lost now, by id. Those that would find
+// no capacity are omitted.
 func (s *Service) RecoveryHosts(ctx context.Context, instances []*records.Instance) (map[string]string, error) {
 	hosts := map[string]string{}
 	return hosts, s.store.View(ctx, func(v kv.View) error {

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// WarmType is the instance type for which an image is warmed if the request names none.
+// WarmType is the instance type for which an image is warmed if the request specifies none.
 const WarmType = "t3.nano"
 
 const (

@@ -73,7 +73,7 @@ func New(c Config) *Service {
 
 // Uploader writes objects to users' buckets with the caller's permissions.
 type Uploader interface {
-	// MayUpload returns an error unless the bucket exists and who may write the key.
+	// MayUpload returns an error unless the bucket exists and the caller may write the key.
 	MayUpload(ctx context.Context, who iam.Principal, bucket, key string) error
 	Upload(ctx context.Context, who iam.Principal, to records.Location, body io.Reader, tagged []records.Tag) error
 }

@@ -133,7 +133,7 @@ func (s *Service) RestoreImage(
 		return nil, err
 	}
 	img = sp.image(who.AccountID, time.Now())
-	if head.Kernel { // named now, so that they go with the image whatever becomes of it
+	if head.Kernel { // record them now, so that they are deleted with the image even if the restore fails
 		img.Source.Kernel.Key = img.ID + "/kernel"
 	}
 	if head.Initrd {

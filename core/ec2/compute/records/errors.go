@@ -85,7 +85,7 @@ func Unsupportedf(msg string, args ...any) error {
 	return errs.New(errs.NotImplemented, Unsupported, msg, args...)
 }
 
-// NoHibernation is the reason of errors for instances that cannot hibernate.
+// NoHibernation is the error reason for instances that cannot hibernate.
 const NoHibernation errs.Reason = "UnsupportedHibernationConfiguration"
 
 // NoReservedCapacity refuses an instance that needs a capacity reservation and finds no free slot.

@@ -146,8 +146,8 @@ func (img *Image) HasSnapshot(snapshot string) bool {
 	return slices.ContainsFunc(img.Mappings(), func(m Mapping) bool { return m.Snapshot == snapshot })
 }
 
-// KernelID returns the id of the kernel that is booted, or an empty string. It has the digits of the image that brought
-// it.
+// KernelID returns the id of the kernel that is booted, or an empty string. Its digits match the ID of the image that
+// supplied the kernel.
 func (src *Source) KernelID() string { return src.Kernel.id(ids.Kernel) }
 
 // RAMDiskID is like KernelID, for the initrd.
@@ -166,7 +166,7 @@ func (b Blob) id(kind ids.Kind) string {
 // Key returns the key of the object that the task writes.
 func (t *Export) Key() string { return t.Prefix + t.ID + "." + cmp.Or(t.Format, "bin") }
 
-// BootFiles returns the kernel and the initrd by their names, as far as there are any.
+// BootFiles returns the kernel and the initrd by name, if any.
 func (src *Source) BootFiles() map[string]*Blob {
 	all := map[string]*Blob{"kernel": &src.Kernel, "initrd": &src.Initrd}
 	maps.DeleteFunc(all, func(_ string, b *Blob) bool { return b.Key == "" })

@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The keys of images and snapshots have no account, because other accounts find them by their ids. An index lists them
-// under these terms.
+// The keys of images and snapshots have no account, because other accounts find them by id. An index lists them under
+// these terms.
 const (
 	visibleImages    = "i" // /<viewer>/<owner or its alias>
 	visibleSnapshots = "s" // /<viewer>/<owner>

@@ -102,7 +102,7 @@ type Instance struct {
 
 	// interface changes that its host has yet to make, in this order
 	InterfaceChanges []InterfaceChange `msg:"nc,omitempty"`
-	Fleet            string            `msg:"fl,omitempty"` // the id of the fleet that watches over it
+	Fleet            string            `msg:"fl,omitempty"` // the id of the fleet that manages it
 	SpotRequest      string            `msg:"sr,omitempty"` // empty for an On-Demand Instance
 	OneTime          bool              `msg:"ot,omitempty"` // a one-time Spot instance, which cannot be stopped
 

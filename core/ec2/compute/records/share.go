@@ -79,7 +79,7 @@ func routeVolume(key, value []byte, to *share.Routes) error {
 	return err
 }
 
-// HasShare reports whether this node follows only its share of the rows.
+// HasShare reports whether this node replicates only its share of the rows.
 func (s *Store) HasShare() bool { return kv.ShareOf(s.kv) != nil }
 
 // HostView is like View, but the snapshot may have only the rows that [Shares] gives to a host. It is as current as any

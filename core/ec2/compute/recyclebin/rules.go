@@ -38,7 +38,7 @@ func checkRule(r *records.Rule, now kv.Time) error {
 	return nil
 }
 
-// Time returns the time by which the locks of rules end.
+// Time returns the time used to expire rule locks.
 func (s *Service) Time() kv.Time { return s.store.Time() }
 
 // CreateRule stores a rule and sets its ID.

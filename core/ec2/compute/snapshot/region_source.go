@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/region"
 )
 
-// This file has the calls by which the paired region reads a snapshot in order to copy it. They change nothing, and
-// each is authorized by itself.
+// This file contains the calls by which the paired region reads a snapshot in order to copy it. They change nothing,
+// and each is authorized by itself.
 
 // Claim identifies the source of a cross-region copy, and the principal who requested it.
 type Claim struct {

@@ -237,8 +237,7 @@ func (s *state) listeners() (all []netfw.Listener) {
 		}
 		for _, n := range s.Nodes {
 			out, closes := s.listenerAt(l, n)
-			// A flow of UDP has no end of its own, and would stay with a previous target for as long as the client
-			// sends.
+			// A UDP flow is never closed, and would stay with a previous target for as long as the client sends.
 			out.Protocol = netfw.UDP
 			if l.Protocol != balancer.TCP {
 				all = append(all, out)

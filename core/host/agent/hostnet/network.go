@@ -70,7 +70,7 @@ type Network struct {
 	log       *slog.Logger
 	driver    Driver                    // nil if VMs have no network
 	locations *hosting.Locations        // nil until FollowLocations, and if VMs have no network
-	hasShare  bool                      // the host follows only its share of the records
+	hasShare  bool                      // the host replicates only its share of the records
 	reached   atomic.Pointer[time.Time] // when the host lease was last renewed
 	life      context.Context           // for batches, which several callers wait for
 	flowLogs  *flowlog.Collector

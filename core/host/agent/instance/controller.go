@@ -78,8 +78,8 @@ type Config struct {
 	Rebooted bool
 	// GoingDown reports whether the host is shutting down.
 	GoingDown func(context.Context) bool
-	// Workers is how many instances are started at a time, and also how many are processed otherwise at a time.
-	// Accounts are served round-robin.
+	// Workers limits concurrent instance starts, and separately all other concurrent instance work. Accounts are served
+	// round-robin.
 	Workers int
 	// ShutdownTimeout is how long a guest may take to shut down for a stop, a reboot or a termination.
 	ShutdownTimeout time.Duration

@@ -1,5 +1,5 @@
-// Package bucketconfig has the configurations of buckets: it parses and checks them as S3 does, and decides which of
-// their rules apply to a version of an object. It is pure: core/s3/object reads, writes and applies configurations.
+// Package bucketconfig contains the configurations of buckets: it parses and checks them as S3 does, and decides which
+// of their rules apply to a version of an object. It is pure: core/s3/object reads, writes and applies configurations.
 package bucketconfig
 
 import (

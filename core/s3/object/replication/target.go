@@ -55,7 +55,8 @@ func (t *transfer) putToTarget(ctx context.Context) (string, error) {
 	return cmp.Or(id, rows.NullVersion), body.end(err)
 }
 
-// computeMD5 reads an object whose ETag is no MD5. A bucket with Object Lock wants the MD5 before the object.
+// computeMD5 reads an object whose ETag is not an MD5. A bucket with Object Lock requires the MD5 before the request
+// body.
 func (t *transfer) computeMD5(ctx context.Context, r *Replica) error {
 	again, err := t.cfg.Objects.Open(ctx, &t.who[0], t.from, t.version)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package rows has the keys and the encodings of the rows of buckets and objects. ../DESIGN.md lists them.
+// Package rows contains the keys and the encodings of the rows of buckets and objects. ../DESIGN.md lists them.
 //
 // Decoders read what every earlier release has written. They return an error for a newer schema and for
 // malformed bytes, and allocate no more than their input justifies.

@@ -95,7 +95,7 @@ type BucketState struct {
 	EncBucketKey bool   `msg:"eb,omitempty"`
 	EncBlocked   bool   `msg:"ex,omitempty"` // SSE-C is refused
 
-	Class uint8 `msg:"c,omitempty"` // storage class of new objects when the request names none
+	Class uint8 `msg:"c,omitempty"` // storage class of new objects when the request specifies none
 
 	QuotaObjects int64 `msg:"qo,omitempty"`
 	QuotaBytes   int64 `msg:"qb,omitempty"`

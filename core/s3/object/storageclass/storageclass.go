@@ -1,5 +1,5 @@
-// Package storageclass has the storage classes of S3: their names, the numbers that records store, and the order in
-// which objects may move between them. It is pure.
+// Package storageclass contains the storage classes of S3: their names, the numbers that records store, and the order
+// in which objects may move between them. It is pure.
 package storageclass
 
 import (
@@ -38,7 +38,7 @@ func Name(class uint8) string {
 	return names[0]
 }
 
-// order holds the positions of the classes in the order in which transitions are possible, by their numbers.
+// order holds the positions of the classes in the order in which transitions are possible, by number.
 var order = [len(names)]int{0, 0, 1, 3, 2, 5, 6, -1, 4, -1, -1}
 
 // Order returns the position of a class in the order in which transitions are possible. It is negative for classes that

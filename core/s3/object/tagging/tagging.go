@@ -1,4 +1,4 @@
-// Package tagging has the tags of objects and buckets, and checks them as S3 does. It is pure.
+// Package tagging contains the tags of objects and buckets, and checks them as S3 does. It is pure.
 package tagging
 
 import (

@@ -67,7 +67,7 @@ func (c Client) call(ctx context.Context, r request) (response, error) {
 }
 
 // Configure puts a Config in effect, and starts a proxy if none runs. A proxy of another executable is replaced without
-// losing a connection; lastCall is called before, to collect what that proxy holds.
+// losing a connection; lastCall is called before, to collect its pending data.
 func (c Client) Configure(ctx context.Context, cfg *Config, lastCall func()) error {
 	running, err := c.call(ctx, request{Op: opBuild})
 	if err == nil && running.Build != build() {

@@ -62,7 +62,7 @@ type Catalog struct {
 	InstanceTypes []string // valid suffixes for usage types that end in a colon
 }
 
-// Units returns the units of the usage types of a service, by their names.
+// Units returns the units of the usage types of a service, by name.
 func (c Catalog) Units(service string) map[string]meter.Unit {
 	all := map[string]meter.Unit{}
 	for _, p := range c.Products {

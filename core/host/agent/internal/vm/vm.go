@@ -1,4 +1,4 @@
-// Package vm has the operations on a VM that instances and warm images share.
+// Package vm contains the operations on a VM that instances and warm images share.
 //
 // It guarantees that both describe the same virtual hardware and use the same format for saved state, so that an
 // instance can start from the state of a warm image. It needs a hypervisor driver. It must not depend on where files
