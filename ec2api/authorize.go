@@ -37,7 +37,7 @@ func (s *Server) copiedTags(ctx context.Context, c *Call, copies bool, resourceT
 	}
 }
 
-// decide is authorize for a call that gives the requested tags to new resources, by their types.
+// decide is like authorize, for a call that applies the requested tags to new resources, keyed by resource type.
 func (s *Server) decide(ctx context.Context, c *Call, requested map[string][]tags.Tag) error {
 	caller := s.caller(c)
 	// For the operator's account, see decidePublishing.

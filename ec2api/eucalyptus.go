@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// This file has the dialect of Eucalyptus's clients. docs/reference/eucalyptus.md describes that dialect.
+// This file contains the dialect of Eucalyptus's clients. docs/reference/eucalyptus.md describes that dialect.
 
 var (
 	imageParameter = regexp.MustCompile(`^(Image|SourceImage|Kernel|Ramdisk|Resource)Id(\.\d+)?$`)

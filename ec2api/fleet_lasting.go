@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// This file has the EC2 Fleets of the types request and maintain, and what they share with Spot Fleets.
+// This file contains the EC2 Fleets of the types request and maintain, and what they share with Spot Fleets.
 
 func (s *Server) createLastingFleet(
 	ctx context.Context, c *Call, kind ids.Kind, spec fleet.Spec, taggable ...string,

@@ -400,7 +400,7 @@ func (s *Server) getLaunchTemplateData(
 		if len(found) > 0 {
 			v := s.encodeVolume(&found[0])
 			if kind := opt.Value(v.VolumeType); kind != "gp3" && !strings.HasPrefix(kind, "io") {
-				v.Iops = nil // follows from the size, and a launch would refuse it
+				v.Iops = nil // is derived from the size, and a launch would refuse it
 			}
 			data.BlockDeviceMappings = append(data.BlockDeviceMappings,
 				model.LaunchTemplateBlockDeviceMapping{DeviceName: &d.Device, Ebs: &model.LaunchTemplateEbsBlockDevice{

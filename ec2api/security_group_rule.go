@@ -43,7 +43,7 @@ func (s *Server) authorizeRules(
 	return c.encodeRules(c.Account(), id, rules, set), nil
 }
 
-// revokeRules removes rules from a group. The request specifies them by their contents or by their IDs.
+// revokeRules removes rules from a group. The request specifies them by their contents or by ID.
 func (s *Server) revokeRules(
 	ctx context.Context, c *Call, group, name *string, egress bool, plain plainRule, perms []model.IpPermission,
 	rules []string,

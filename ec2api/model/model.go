@@ -1,5 +1,5 @@
-// Package model has the types of the EC2 API. Requests decode themselves from a form and check themselves, and results
-// encode themselves as XML. Most files are generated from the API model by awshttp/gen.
+// Package model contains the types of the EC2 API. Requests decode themselves from a form and check themselves, and
+// results encode themselves as XML. Most files are generated from the API model by awshttp/gen.
 //
 // Requests are checked for the names, enumerations, limits and required members of the model, and for no other rules.
 // Scalars are pointers, and nil means a missing value. The members of lists are values.
