@@ -64,7 +64,7 @@ func fileNode(name string) node { return node{"driver": "file", "filename": name
 func (t *tool) standalone(path string, format Format) string {
 	n := node{"driver": format, "file": fileNode(t.command.Input(path)), "backing": nil}
 	if format == VHD {
-		// The size that follows from the disk geometry is rounded down, so the disk would lose its end.
+		// The size that is derived from the disk geometry is rounded down, so the disk would lose its end.
 		n["force_size_calc"] = "current_size"
 	}
 	return n.name()

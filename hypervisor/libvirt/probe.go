@@ -25,7 +25,7 @@ type host struct {
 	virtType string            // type of the domains
 	accel    hypervisor.Accel
 	nesting  string // the virtualization extension that guests can get: svm, vmx or none
-	topoext  bool   // the CPU tells its threads in the way of AMD
+	topoext  bool   // the CPU reports its thread topology with AMD's topoext
 	version  string
 	qemu     uint64 // its version as libvirt numbers it; 0 if unknown
 	// uid and gid are the user and the group with which the daemon runs emulators by default; 0 if those are its own.
