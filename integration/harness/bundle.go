@@ -26,7 +26,7 @@ func EncryptFor(t *testing.T, certificate, text string) string {
 	return hex.EncodeToString(testutil.MustGet(rsa.EncryptPKCS1v15(rand.Reader, key, []byte(text)))(t))
 }
 
-// Bundle returns the files of a bundle by their names, for the certificates of a cloud and of a maker.
+// Bundle returns the files of a bundle by name, for the certificates of a cloud and of a maker.
 func Bundle(t *testing.T, name, kind string, content []byte, cloud, maker string) map[string][]byte {
 	var archive, packed bytes.Buffer
 	w, z := tar.NewWriter(&archive), gzip.NewWriter(&packed)

@@ -40,7 +40,7 @@ func main() {
 	}
 }
 
-// bySteps is the test that a claim means when it names none.
+// bySteps is the test that a claim means when it specifies none.
 const bySteps = "TestFeatures"
 
 // check returns the claims in file that the responses in dir do not confirm, and the number that they do confirm.

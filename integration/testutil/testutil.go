@@ -1,4 +1,4 @@
-// Package testutil has the helpers that the tests of all packages share: Must for errors that end a test, and
+// Package testutil contains the helpers that the tests of all packages share: Must for errors that end a test, and
 // Eventually for conditions that another goroutine or process makes true.
 //
 // The package needs only the standard library, and may import no package of the module, so that every test can use it.
