@@ -17,8 +17,8 @@ import (
 // Connection is a tracked TCP or UDP connection. It can be encoded as JSON.
 type Connection = link.Connection
 
-// Connections returns the tracked connections of an applied interface, for Track on the host that its guest moves to.
-// A packet that got no reply is no connection.
+// Connections returns the tracked connections of an applied interface, for Track on the host that its guest moves to. A
+// packet that got no reply does not count as a connection.
 func (h *Host) Connections(ctx context.Context, networkID, iface string) ([]Connection, error) {
 	n, i, err := h.find(networkID, iface)
 	if err != nil {

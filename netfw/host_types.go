@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// This file has the types in the methods of a Host, which other packages use on every system.
+// This file contains the types in the methods of a Host, which other packages use on every system.
 
 // Errors of a Host. Returned errors wrap them.
 var (

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// Traffic returns the counters of a network's plugged interfaces by their ids. After an error, the result has the
-// interfaces that could be read.
+// Traffic returns the counters of a network's plugged interfaces by id. After an error, the result has the interfaces
+// that could be read.
 func (h *Host) Traffic(_ context.Context, networkID string) (map[string]Traffic, error) {
 	n, err := h.network(networkID, false)
 	if err != nil {

@@ -20,10 +20,10 @@ type Network struct {
 	CIDRs []netip.Prefix
 	// Subnets must include those of the interfaces on this host. The router has the first address of each subnet.
 	Subnets []Subnet
-	// ACLs are the network ACLs by their ids. A subnet without one lets everything pass.
+	// ACLs are the network ACLs by id. A subnet without one lets everything pass.
 	ACLs map[string]ACL
-	// Routes are the route tables by their ids. A subnet without one has default routes to an internet gateway. Public
-	// IPv4 addresses have an effect only in subnets with a route to an internet gateway.
+	// Routes are the route tables by id. A subnet without one has default routes to an internet gateway. Public IPv4
+	// addresses have an effect only in subnets with a route to an internet gateway.
 	Routes map[string]RouteTable
 	// InterfaceEndpoint is the id of any interface endpoint. With one, all subnets may connect to the Endpoint.
 	InterfaceEndpoint string

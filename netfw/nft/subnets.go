@@ -13,9 +13,9 @@ import (
 
 // Policy holds the per-subnet packet rules. Its slices must not be changed after Apply.
 type Policy struct {
-	// Subnets must include those of the taps, by their ids.
+	// Subnets must include those of the taps, by id.
 	Subnets map[string]Subnet
-	// ACLs and Routes hold, by their ids, the valid ACLs and route tables that the subnets name.
+	// ACLs and Routes hold, by id, the valid ACLs and route tables that the subnets name.
 	ACLs   map[string]ACL
 	Routes map[string][]Route
 	// NextHops maps the destination MAC with which other hosts send to a next hop on this host, to its mark.
