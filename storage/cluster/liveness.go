@@ -73,7 +73,7 @@ func (n *Node) isSilent(id string) bool {
 	return found
 }
 
-// probeSuspects returns the suspects by their ids. It probes those that were suspects before, and have waited longest.
+// probeSuspects returns the suspects by id. It probes those that were suspects before, and have waited longest.
 func (n *Node) probeSuspects(before map[string]*suspect) map[string]*suspect {
 	r, now := n.Roster(), make(map[string]*suspect, len(before))
 	var due []*suspect

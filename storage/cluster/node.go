@@ -104,9 +104,9 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 	return n
 }
 
-// Resume rejoins the cluster, and waits until the metadata store can be read. seeds are the addresses of nodes by their
-// ids, and are used until this node has the roster. If the cluster has a version that this binary does not know, the
-// error is ErrNewerVersion.
+// Resume rejoins the cluster, and waits until the metadata store can be read. seeds are the addresses of nodes by id,
+// and are used until this node has the roster. If the cluster has a version that this binary does not know, the error
+// is ErrNewerVersion.
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
 	defer func() { err = cmp.Or(n.store.checkVersion(), err) }()
 	release := n.HoldCrowd()

@@ -1,4 +1,5 @@
-// Package lock has the locks for critical sections that wait: for a commit, another node, a timer or a disk's deadline.
+// Package lock contains the locks for critical sections that wait: for a commit, another node, a timer or a disk's
+// deadline.
 //
 // Under testing/synctest, time stands still while any goroutine waits for a sync.Mutex. If the holder needs time to
 // pass, the test stalls. This package's waiters block on a channel instead, so the whole server can run in virtual

@@ -182,8 +182,8 @@ func (n *Node) HandleRestricted(m Method, r Rule, h Handler) {
 	n.Handle(m, h)
 }
 
-// SetNodes sets the addresses of the nodes by their ids, and the ids whose calls are refused. Nodes that are dialed on
-// demand are omitted; call SetTrust first.
+// SetNodes sets the addresses of the nodes by id, and the ids whose calls are refused. Nodes that are dialed on demand
+// are omitted; call SetTrust first.
 func (n *Node) SetNodes(addresses map[string]string, removed []string) {
 	defer n.wakeWaiters()
 	n.removed.Store(&removed)

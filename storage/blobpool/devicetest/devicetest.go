@@ -1,5 +1,5 @@
-// Package devicetest has the tests that every implementation of [blobpool.Device] must pass. They show what the pool
-// and the repairer rely on. They need only a function that puts the implementation in front of a local device.
+// Package devicetest contains the tests that every implementation of [blobpool.Device] must pass. They show what the
+// pool and the repairer rely on. They need only a function that puts the implementation in front of a local device.
 package devicetest
 
 import (

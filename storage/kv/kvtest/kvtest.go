@@ -1,5 +1,5 @@
-// Package kvtest has the tests that every engine of the metadata store must pass. They check the guarantees of package
-// kv.
+// Package kvtest contains the tests that every engine of the metadata store must pass. They check the guarantees of
+// package kv.
 //
 //   - [Run]: conditions, atomicity, revisions, scans, counters, ranges, views, watches, limits, cancellation and
 //     closing.

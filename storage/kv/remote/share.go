@@ -63,7 +63,7 @@ func (st *Store) Share() kv.Share {
 	return nil
 }
 
-// follower returns nil unless this node follows only its share of a shard.
+// follower returns nil unless this node replicates only its share of a shard.
 func (st *Store) follower(s kv.Shard) *follower {
 	if s != kv.Control {
 		return nil

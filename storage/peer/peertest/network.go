@@ -1,5 +1,5 @@
-// Package peertest has a network in memory whose links can be cut. It uses no sockets, so it works with the clock of
-// testing/synctest. The nodes on it are real, including TLS.
+// Package peertest contains a network in memory whose links can be cut. It uses no sockets, so it works with the clock
+// of testing/synctest. The nodes on it are real, including TLS.
 package peertest
 
 import (
