@@ -19,7 +19,7 @@ func scalingTypes() resources {
 		"AWS::AutoScaling::AutoScalingGroup": {
 			service: "autoscaling", name: "AutoScalingGroupName", id: "{AutoScalingGroupName}", state: "Status",
 			derive: deriveGroup, settle: awaitCapacity, observe: observeGroup,
-			// The UpdatePolicy decides about these; see withPolicies.
+			// The UpdatePolicy governs these; see withPolicies.
 			replaceIf: inPlace("LaunchConfigurationName LaunchTemplate MixedInstancesPolicy VPCZoneIdentifier"),
 			view:      "Cooldown={DefaultCooldown} -TrafficSources",
 			create:    calls{"CreateAutoScalingGroup * DefaultCooldown={Cooldown}"},
