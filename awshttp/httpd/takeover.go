@@ -9,7 +9,7 @@ import (
 
 // TakeOver returns the connection of a request for another protocol. The handler writes the response itself, and may
 // use the connection until it returns, with one goroutine that reads and one that writes. Reads then have no time
-// limit, and the request no longer counts as a call of its account. The connection still counts for its address.
+// limit, and the request no longer counts as a call of its account. The connection still counts toward its address.
 func TakeOver(ctx *fasthttp.RequestCtx) net.Conn {
 	ctx.HijackSetNoResponse(true)
 	ctx.Hijack(func(net.Conn) {}) // fasthttp then only closes the connection

@@ -16,8 +16,8 @@ import (
 // keys.
 const MaxBuffered = 32
 
-// SmallResponse is the size up to which a complete response no longer counts for MaxBuffered, like the buffers of its
-// connection. All errors are smaller, so a caller without permissions gains nothing by reading slowly.
+// SmallResponse is the size up to which a complete response no longer counts toward MaxBuffered, like the buffers of
+// its connection. All errors are smaller, so a caller without permissions gains nothing by reading slowly.
 const SmallResponse = 64 << 10
 
 // LargeResponse is the size from which a response counts toward [MaxResponseBytes].
@@ -188,8 +188,8 @@ func (c *Call) Resume() {
 }
 
 // Reserve waits until the call may encode a response of size bytes, and returns false if that takes too long. The bytes
-// count for [MaxResponseBytes] until the call ends. A call may reserve only once. If the response is already encoded,
-// waiting would hold its memory, so Reserve returns at once.
+// count toward [MaxResponseBytes] until the call ends. A call may reserve only once. If the response is already
+// encoded, waiting would hold its memory, so Reserve returns at once.
 func (c *Call) Reserve(size int, encoded bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
