@@ -25,7 +25,7 @@ const Action = "TraceRequests"
 
 const (
 	maxReaders  = 16
-	bufferBytes = 1 << 20          // buffer bytes of one reader on one node
+	bufferBytes = 1 << 20          // buffer size per reader and node
 	idleTimeout = 10 * time.Second // after the last poll
 )
 
