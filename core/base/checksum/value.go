@@ -19,7 +19,7 @@ type Value struct {
 	Sum       []byte // the digest, Algorithm.Size() bytes
 }
 
-// IsZero reports whether v is no checksum at all.
+// IsZero reports whether v holds no checksum.
 func (v Value) IsZero() bool { return v.Algorithm == None }
 
 // String returns v in the form of headers and XML: base64, followed by "-N" for a composite value.

@@ -78,7 +78,7 @@ type Report struct {
 	// NeedSpace is the number of blobs in its partitions whose conversion waits for free space.
 	NeedSpace int64 `json:"needSpace,omitempty"`
 
-	// HeldOrphans is the number of orphaned blobs that the node keeps until the operator decides about them.
+	// HeldOrphans is the number of orphaned blobs that the node keeps until the operator reviews them.
 	HeldOrphans int64 `json:"heldOrphans,omitempty"`
 
 	// Results of the node's last scrub.

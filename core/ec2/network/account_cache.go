@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// maxWeight is the most that an account counts for in Config.CachedRecords. The quota record-bytes limits the excess.
+// maxWeight is the most that an account counts against Config.CachedRecords. The quota record-bytes limits the excess.
 const maxWeight = 8192
 
 // accountCache tracks which accounts' rows are loaded into a state. Once loaded, an account has all its rows there, as

@@ -163,7 +163,7 @@ func (c *call) filter(key []byte, v kv.Value, result error) (kv.Value, error) {
 }
 
 // isLate reports whether the host could read a row until its account left the host a moment ago. An honest host can
-// still ask for such a row while it stops a load balancer, so the refusal is no sign of an attack.
+// still ask for such a row while it stops a load balancer, so the refusal is not a sign of an attack.
 func (c *call) isLate(key []byte) bool {
 	return c.shard == kv.Control &&
 		slices.ContainsFunc(c.readable,

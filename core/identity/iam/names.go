@@ -157,7 +157,7 @@ func (m maker) accountID() (string, error) {
 		if i == 0 {
 			digits, base = 9, '1'
 		}
-		// 65,536 is no multiple of 10, but the slight bias does not matter for an id
+		// 65,536 is not a multiple of 10, but the slight bias does not matter for an id
 		n := int(b[2*i])<<8 | int(b[2*i+1])
 		id[i] = base + byte(n%digits)
 	}

@@ -18,7 +18,7 @@ type Principal struct {
 	CanonicalID string // 64 hex digits: the id of the account in S3's owners and grants
 	DisplayName string // display name of the account, for S3's owners
 	UserName    string // for the root, the name of the account's owner; empty for a role or a federated user
-	RoleName    string // role name of the session's role; empty for users
+	RoleName    string // name of the session's role; empty for users
 	UserID      string // AIDA…, the account id for a root, or AROA…:SESSION
 	ARN         string
 	AccessKeyID string    // the access key that signed the request

@@ -21,7 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// The calls that a node serves share maxServed bytes for their documents. Each call counts for at least minServed.
+// The calls that a node serves share maxServed bytes for their documents. Each call is charged at least minServed.
 const (
 	maxServed = 64 << 20
 	minServed = maxServed / (2 * keptConns)

@@ -234,8 +234,8 @@ func (l *Ledger) family(key []byte) *family {
 	return &l.usual
 }
 
-// price returns the charge for a row, which is zero if the row counts for no account. known is false if the row should
-// have an owner and has none. same holds the charges for other rows of the same commit.
+// price returns the charge for a row, which is zero if the row is not charged to any account. known is false if the row
+// should have an owner and has none. same holds the charges for other rows of the same commit.
 func (l *Ledger) price(b *book, same map[rowID]charge, f *family, key, value []byte) (c charge, known bool) {
 	if f.Unowned || len(value) == kv.CounterLen { // watchers do not see counters
 		return charge{}, true

@@ -22,7 +22,7 @@ type CSVInput struct {
 // csvRecord is a CSV record. Its fields are addressed by position, as in _1, or by the names in the header.
 type csvRecord struct {
 	fields []string
-	names  []string // names of the header; nil when it is not used
+	names  []string // column names from the header; nil when it is not used
 }
 
 func (r *csvRecord) get(name string, exact bool) value {

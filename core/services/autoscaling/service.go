@@ -394,7 +394,7 @@ func (s *Service) Suspend(ctx context.Context, ref Ref, processes []string, susp
 				e.Suspended[p] = e.now
 			}
 		}
-		if r := e.refresh(); r != nil { // the pause does not count for its timeout
+		if r := e.refresh(); r != nil { // the pause does not count toward its timeout
 			r.Progressed = e.now
 		}
 		return checkAmong("ScalingProcesses", Processes(), processes...)

@@ -12,7 +12,7 @@ import (
 // maxBins limits the distinct values in a Distribution.
 const maxBins = 512
 
-// Bin describes how often a value has occurred.
+// Bin counts how often a value has occurred.
 type Bin struct{ Value, Count float64 }
 
 // Distribution summarizes samples. The zero value has none. Count, Sum, Min and Max are exact. Percentiles are exact up

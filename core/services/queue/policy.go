@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Policy is the resource policy of a queue or a topic. The zero value is no policy.
+// Policy is the resource policy of a queue or a topic. The zero value means no policy.
 type Policy struct {
 	Text  string
 	Named map[string]string `json:",omitempty"` // see iam.Service.Named

@@ -112,7 +112,7 @@ func ParseLeniently(data []byte, kind Kind, may Lenience) (*Document, error) {
 	return d, nil
 }
 
-// Visit parses a stored resource policy for an inspection, and passes it to found. An empty text is no policy.
+// Visit parses a stored resource policy for an inspection, and passes it to found. An empty text means no policy.
 func Visit(name, text string, found func(name string, d *Document)) error {
 	if text == "" {
 		return nil

@@ -1,7 +1,7 @@
 // Package policycheck finds statements in stored policies that do not have their apparent effect.
 //
-// It guarantees to name every condition key that this server never supplies, also a misspelled one, because it goes by
-// the list of supplied keys. A test in integration/actions compares that list with the keys that real requests have.
+// It guarantees to name every condition key that this server never supplies, also a misspelled one, because it relies
+// on the list of supplied keys. A test in integration/actions compares that list with the keys that real requests have.
 //
 // It needs only the documents, and must not depend on where they are stored.
 package policycheck

@@ -118,8 +118,8 @@ func encrypt(w io.Writer, content io.Reader, size int64, aead cipher.AEAD) error
 	return nil
 }
 
-// Open returns a reader for a blob of the tiered tiered copy id, up to the offset end. If the tiered copy does not
-// exist any more, the error is kv.ErrNotFound.
+// Open returns a reader for a blob of the tiered copy id, up to the offset end. If the tiered copy does not exist any
+// more, the error is kv.ErrNotFound.
 func (s *Service) Open(ctx context.Context, of Name, id rows.VersionID, ref blobref.Ref, end int64) (*Reader, error) {
 	var p piece
 	if _, err := s.get(ctx, s.shardOf(of), rowKey(tagPiece, id[:], ref.ID[:]), &p); err != nil {

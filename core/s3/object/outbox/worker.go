@@ -126,7 +126,7 @@ func (w *Worker) Run(ctx context.Context) {
 	queues.Run(ctx)
 }
 
-// account is called when a queue arrives at the gate. While the gate holds a queue back, its age is no server's fault.
+// account is called when a queue arrives at the gate. While the gate holds a queue back, its age is not a server fault.
 func (w *Worker) account(ctx context.Context, q shardQueue) (string, error) {
 	w.cfg.Controllers.NoteQueue(q.job(), q, time.Time{})
 	return w.cfg.Owner(ctx, q.Bucket)

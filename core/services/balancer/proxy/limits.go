@@ -42,7 +42,7 @@ type conn struct {
 	idle  atomic.Int32 // seconds
 	// header is 1 plus the bytes that have come while HTTP/1 waits for the end of a header, and 0 at other times.
 	header atomic.Int64
-	long   atomic.Bool // the connection counts for connSet.long
+	long   atomic.Bool // the connection counts toward connSet.long
 
 	opened time.Time
 	port   atomic.Int32 // port of the listener, if the connection has only one
