@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// publishImage is the right to choose the images that all tenants launch by public parameters.
+// publishImage is the permission to choose the images that all tenants launch by public parameters.
 const publishImage = "aureole:PublishImage"
 
 func (s *Server) inOperatorAccount(c *Call) bool {
