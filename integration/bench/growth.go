@@ -107,7 +107,7 @@ type workload struct {
 	request func(side int, c *client) error
 }
 
-// compare measures both installations in turns, after a round for warming up. It prints the medians, and the medians
+// compare measures both installations alternately, after a round for warming up. It prints the medians, and the medians
 // of the ratios. The CPU time of the nodes is without their idle use.
 func (p *pair) compare(ctx context.Context, c config, w workload) error {
 	var rounds [3][4][]float64 // by side, then the ratio; by column

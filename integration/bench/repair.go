@@ -83,7 +83,7 @@ func (e *env) split(n int) (last []*target) {
 	return last
 }
 
-// degradedReads compares reads with all nodes and without as many nodes as the code has parity, in turns.
+// degradedReads compares reads with all nodes and without as many nodes as the code has parity, alternately.
 func degradedReads(ctx context.Context, e *env) (err error) {
 	lost := e.split(len(e.target.nodes()) / 3)
 	defer func() { e.others = append(e.others, lost...) }()

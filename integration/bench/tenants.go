@@ -22,7 +22,7 @@ const (
 	importSpace  = 64 << 20 // part of that quota, left free so that A's imports are not refused
 	floodClients = 64
 	// costClients make B's calls at once when their CPU time is measured. A single client would mostly wait, for the
-	// disk or for awshttp.DelayResponse, and the server's work for A's idle instances would count for its few calls.
+	// disk or for awshttp.DelayResponse, and the server's work for A's idle instances would count toward its few calls.
 	costClients = 8
 	// The goals: B's CPU beside a full A against alone, B's p99 beside a flood against without, and B's import.
 	goalCPU, goalTail, goalImport = 1.2, 3.0, 2 * time.Second

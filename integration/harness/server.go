@@ -131,7 +131,7 @@ func New(opts Options) (*Server, error) {
 		s.Endpoint = scheme + s.Host
 		s.args = append([]string{"serve", "--listen", s.Host, "--admin-listen", admin}, args...)
 		if err = s.Start(); err != nil && s.asksForInit() {
-			// The server is the first node of a cluster. Programs of the first version neither need nor know this step.
+			// The server is the first node of a cluster. Binaries of the first version neither need nor know this step.
 			if _, err = s.CLI("cluster", "init"); err == nil {
 				err = s.Start()
 			}
