@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-// Only Linux has a Host. These declarations let the code compile that would pass values to one.
+// Only Linux has a Host. These declarations let its callers compile on other platforms.
 
 // Connection is a tracked connection.
 type Connection struct{ Timeout uint32 }

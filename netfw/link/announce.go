@@ -79,7 +79,7 @@ func (a *Announcer) Hold(want map[netip.Addr]int) (failed error) {
 	return failed
 }
 
-// listen opens a socket, unless it is open or the link is no Ethernet. The caller holds the lock.
+// listen opens a socket, unless it is open or the link is not Ethernet. The caller holds the lock.
 func (a *Announcer) listen(k socketKey) error {
 	if a.sockets[k] != nil {
 		return nil

@@ -2,8 +2,8 @@
 //
 // # Guarantees
 //
-//   - Every function whose name begins with Ensure can be repeated. It completes what an interrupted call began, and
-//     changes nothing that is right.
+//   - Every function whose name begins with Ensure is idempotent. It completes what an interrupted call began, and
+//     changes nothing that is already correct.
 //   - Links that guests use are never taken down or replaced.
 //   - A goroutine enters a namespace only on a thread of its own, which ends with it. So no other goroutine can run in
 //     the wrong namespace.

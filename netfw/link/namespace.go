@@ -134,8 +134,8 @@ func (n *Namespace) SetMark(text string) error {
 
 // shareDir makes Dir a shared mount of its own, as "ip netns add" does. Without this, the next program that adds a
 // namespace would bind-mount Dir, with everything in it, onto itself. Each existing namespace would then have a second
-// mount that no path leads to, and its name could not be removed. If Dir is no mount yet but contains namespaces, which
-// an older version made, shareDir changes nothing.
+// mount that no path leads to, and its name could not be removed. If Dir is not a mount point yet but contains
+// namespaces, which an older version made, shareDir changes nothing.
 func shareDir() error {
 	dir, err := os.Open(Dir)
 	if err != nil {

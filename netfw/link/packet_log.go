@@ -70,8 +70,8 @@ func (l *PacketLog) serve(handle func(index int, packet []byte)) error {
 	}
 }
 
-// ServeTCP calls handle with the ends of each packet, in a group that gets only TCP over IPv4. It always returns an
-// error, even after Close.
+// ServeTCP calls handle with the source and destination of each packet, in a group that gets only TCP over IPv4. It
+// always returns an error, even after Close.
 func (l *PacketLog) ServeTCP(handle func(src, dst netip.AddrPort)) error {
 	return l.serve(func(_ int, b []byte) {
 		if h, err := ipv4.ParseHeader(b); err == nil && len(b) >= h.Len+4 {

@@ -61,7 +61,7 @@ func PrivateBlocks() []netip.Prefix {
 type Barrier struct {
 	// Open are the ranges that the operator has opened. They precede all that follows.
 	Open []netip.Prefix
-	// Services pass at their own address, and at Nodes and Hosts. The table of the host decides about those of hosts.
+	// Services pass at their own address, and at Nodes and Hosts. The table of the host governs those of hosts.
 	Services []Service
 	// Nodes are closed, also in Pool and at a public address. Hosts are further addresses of this host and of others.
 	Nodes, Hosts []netip.Addr
