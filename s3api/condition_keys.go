@@ -47,7 +47,7 @@ func (f conditionKeys) Conditions() map[string][]string {
 	set("aws:useragent", r.header("User-Agent"))
 	set("aws:referer", r.header("Referer"))
 	set("s3:objectcreationoperation", r.op.creates)
-	set("aureole:s3operation", r.op.name) // no key of AWS tells SelectObjectContent from GetObject
+	set("aureole:s3operation", r.op.name) // no AWS condition key distinguishes SelectObjectContent from GetObject
 	if t := r.origin.TLS(); t != nil {
 		set("s3:tlsversion", tlsVersion(t.Version))
 	}

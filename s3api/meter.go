@@ -35,7 +35,8 @@ func (r *request) meter(e *awshttp.Event) {
 		r.srv.tally.Add(payer, rows.TrafficOut, e.BytesOut)
 	}
 	if retrieval := storageclass.RetrievalType(r.readClass); served && retrieval != "" {
-		if class, _ := storageclass.Parse(r.readClass); !storageclass.Archived(class) { // or its restore has counted
+		// otherwise the retrieval was metered by its restore
+		if class, _ := storageclass.Parse(r.readClass); !storageclass.Archived(class) {
 			r.srv.tally.Add(payer, retrieval, e.BytesOut)
 		}
 	}

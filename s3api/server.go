@@ -300,7 +300,7 @@ func (s *Server) serve(r *request) (*response, error) {
 	if err := r.checkPayer(); err != nil {
 		return nil, err
 	}
-	if r.method == http.MethodDelete && r.key != "" { // while the object has its tags
+	if r.method == http.MethodDelete && r.key != "" { // match now, while the object's tags still exist
 		r.filters = r.matchFilters(r.bucket, r.key, r.query.get("versionId"))
 	}
 	resp, err := r.op.handler(r)

@@ -19,7 +19,7 @@ var byReason = map[errs.Reason]Code{
 	object.PolicyOfOthers: MethodNotAllowed,
 }
 
-// byKind holds the codes for errors without a reason, or with one that is no S3 code.
+// byKind holds the codes for errors without a reason, or with one that is not an S3 code.
 var byKind = map[errs.Kind]Code{
 	errs.Internal:         InternalError,
 	errs.Invalid:          InvalidRequest,
