@@ -165,8 +165,8 @@ type Pruned struct {
 	Bytes   int64
 }
 
-// Prune removes the backups for which keep returns false, and every file that no remaining backup refers to. keep also
-// decides about backups that cannot be read; while such a backup is kept, nothing is removed.
+// Prune removes the backups for which keep returns false, and every file that no remaining backup refers to. keep is
+// also asked about backups that cannot be read; while such a backup is kept, nothing is removed.
 func (r *Repository) Prune(ctx context.Context, keep func(Listed) bool) (_ *Pruned, err error) {
 	ctx, unlock, err := r.target.Lock(ctx)
 	if err != nil {

@@ -70,7 +70,7 @@ func parsePieceName(name string) (h Hash, ok bool) {
 	return h, pieceName(h) == name
 }
 
-// Repository is a place with backups.
+// Repository is a location that stores backups.
 type Repository struct {
 	target  Target
 	nameKey []byte // nil unless the repository is encrypted

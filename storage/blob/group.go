@@ -9,7 +9,7 @@ type entry struct {
 	name
 	place place
 
-	// move is set for a copy. It is committed only if the blob is still at the place that it was copied from.
+	// move is set for a copy. It is committed only if the blob is still at the location that it was copied from.
 	move   bool
 	from   place
 	source *segment // segment of from; nil if it was removed

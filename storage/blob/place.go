@@ -126,7 +126,7 @@ func decodePlace(b []byte) (place, error) {
 	return p, nil
 }
 
-// region is a replica or a fragment with its place.
+// region is a replica or a fragment with its location.
 type region struct {
 	name
 	place place

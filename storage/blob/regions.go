@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Position is a place in the order in which a device stores its blobs. The zero value is the beginning.
+// Position is a location in the order in which a device stores its blobs. The zero value is the beginning.
 type Position struct {
 	Segment uint32 `json:"segment"`
 	Offset  int64  `json:"offset"`

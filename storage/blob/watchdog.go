@@ -88,7 +88,7 @@ type access bool
 
 const (
 	reading  access = false
-	changing access = true // and reading
+	changing access = true // changing implies reading
 )
 
 // await returns the result of work, or ErrHung as soon as a call to the disk is overdue. If a call is overdue already,

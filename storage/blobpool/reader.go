@@ -140,7 +140,7 @@ func (r *Reader) drop(err error) {
 	if r.d != nil {
 		r.fault(r.d, r.ref, err)
 	}
-	_ = r.closeCurrent() // only read
+	_ = r.closeCurrent() // read-only, so the error does not matter
 }
 
 func (r *Reader) closeCurrent() (err error) {

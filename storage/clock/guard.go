@@ -35,7 +35,7 @@ const (
 	// MaxStop is the longest server downtime after which the clock is still trusted.
 	MaxStop = 7 * 24 * time.Hour
 
-	// The steady time follows a tolerated jump by one part in slew, so that many small jumps add up to a large one.
+	// The steady time absorbs a tolerated jump at a rate of 1/slew, so that many small jumps add up to a large one.
 	slew = 100
 	// noise is the largest clock difference that is ignored.
 	noise = time.Second
@@ -69,7 +69,7 @@ type Guard struct {
 	checking lock.Mutex // serializes Check and Confirm, and guards the next fields
 	checked  uptime
 	saved    record
-	logged   bool // the doubt
+	logged   bool // the suspected skew was logged
 
 	mu        sync.RWMutex
 	origin    time.Time // the steady time when the monotonic clock was zero

@@ -53,7 +53,7 @@ func (g *Guard) load(ctx context.Context) error {
 }
 
 // lastRecord returns the record of this node. A new node, or a server that was restored from a backup, inherits the
-// newest record of another node, and with it that node's doubt.
+// newest record of another node, and with it that node's suspicion of clock skew.
 func (g *Guard) lastRecord(ctx context.Context) (last record, _ error) {
 	err := kv.Read(ctx, g.cfg.Store, kv.Control, func(v kv.View) (err error) {
 		it := v.Scan(kv.ScanOptions{Lower: []byte(RowPrefix), Upper: keys.PrefixEnd([]byte(RowPrefix))})

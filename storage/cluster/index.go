@@ -25,7 +25,7 @@ const (
 // IndexLocation records which index a cluster uses.
 type IndexLocation struct {
 	State IndexState `json:"state"`
-	ID    string     `json:"id"` // which the database has too; empty until a move is first tried
+	ID    string     `json:"id"` // also stored in the database; empty until a move is first tried
 
 	Revision kv.Index `json:"-"` // revision of IndexRow
 }

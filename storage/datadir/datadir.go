@@ -139,7 +139,7 @@ type Dir struct {
 	admin *adminListener // nil before ListenAdmin
 }
 
-// OpenExisting is like Open, but fails if path is no data directory.
+// OpenExisting is like Open, but fails if path is not a data directory.
 func OpenExisting(path string, others ...string) (*Dir, error) {
 	d := Dir{path: path}
 	if err := d.readManifest(current()); err != nil {

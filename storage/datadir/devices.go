@@ -44,7 +44,7 @@ type DevicesConfig struct {
 	Zone       string        // failure domain of new devices
 	Joined     bool          // the server has joined a cluster that another server founded
 	OpenFiles  int           // per device
-	MaxUploads int           // at a time; the fragments that are being written have the same limit
+	MaxUploads int           // concurrent uploads; the fragments that are being written have the same limit
 	Timeout    time.Duration // timeout of a call to a disk
 	Logger     *slog.Logger
 

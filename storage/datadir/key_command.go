@@ -90,7 +90,7 @@ type KeyCommand struct {
 	Failure error
 
 	key      wrappingKey // key of the files as they are, or for a directory that has none yet
-	wrapping *Wrapping   // as it shall be; nil without a key command
+	wrapping *Wrapping   // the desired setting; nil without a key command
 }
 
 func passphraseKey(passphrase string, salt []byte) wrappingKey {
@@ -161,7 +161,7 @@ func unlock(w *Wrapping, secret []byte, passphrase string) (KeyCommand, error) {
 		return KeyCommand{key: key, wrapping: new(Wrapping)}, nil
 	}
 	key, ok := wrappingKey(secret).open(w.ByCommand)
-	if passphrase != "" { // also if the secret has served, so that a recovery can be rehearsed
+	if passphrase != "" { // check it even if the secret worked, so that operators can test their recovery passphrase
 		if key, ok = passphraseKey(passphrase, w.Salt).open(w.ByPassphrase); !ok {
 			return KeyCommand{}, errors.New("the recovery passphrase is wrong; nothing was changed")
 		}

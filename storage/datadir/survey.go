@@ -22,12 +22,12 @@ type contents struct {
 	path      string
 	err       error    // why the directory cannot be read
 	manifest  Manifest // the zero value if there is none that can be read
-	label     Device   // the zero value if the directory is no device
+	label     Device   // the zero value if the directory is not a device
 	storeOnly bool
 	epoch     uint64 // epoch of its copy of the metadata store
 	alone     uint64 // see aloneFile
 	hasStore  bool
-	hasGuests bool // or their volumes
+	hasGuests bool // it holds guests or their volumes
 }
 
 // owner returns the id of the server to which the directory belongs, or "".

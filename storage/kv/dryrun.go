@@ -15,7 +15,7 @@ func WithDryRun(ctx context.Context) context.Context {
 	return context.WithValue(ctx, dryRunKey{}, true)
 }
 
-// CheckCommit returns an error if b is invalid or ctx is that of a dry run. Engines call it first in Commit.
+// CheckCommit returns an error if b is invalid or ctx belongs to a dry run. Engines call it first in Commit.
 func CheckCommit(ctx context.Context, b *Batch) error {
 	err := b.Validate()
 	if err == nil && ctx.Value(dryRunKey{}) != nil {

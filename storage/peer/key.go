@@ -65,7 +65,7 @@ func (p PublicKey) Wrap(purpose string, secret []byte) ([]byte, error) {
 	return hpke.Seal(public, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(purpose), secret)
 }
 
-// IsZero reports whether p stands for no key.
+// IsZero reports whether p is unset.
 func (p PublicKey) IsZero() bool { return p == PublicKey{} }
 
 // Signing returns the Ed25519 key that the certificate of the node contains.

@@ -26,7 +26,8 @@ const (
 	SignalPower    = unix.SIGPWR
 )
 
-// LatePortOptions returns the level and the name of the socket options that leave the choice of a port to connect.
+// LatePortOptions returns the level and the name of the socket options that defer the choice of the source port until
+// connect(2).
 func LatePortOptions() [][2]int { return [][2]int{{unix.SOL_IP, unix.IP_BIND_ADDRESS_NO_PORT}} }
 
 // DropCache asks the kernel to forget the cached pages of a file.

@@ -16,7 +16,7 @@ const Linux = false
 
 // Substitutes for Linux-only constants. The kernel refuses the number -1.
 const (
-	ClockBoottime  = unix.CLOCK_MONOTONIC // which on macOS continues during sleep
+	ClockBoottime  = unix.CLOCK_MONOTONIC // on macOS this clock continues during sleep
 	TCPUserTimeout = -1
 	SetLease       = -1
 	OpenDirect     = 0

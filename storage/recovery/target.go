@@ -28,7 +28,7 @@ type Access struct {
 	Network  platform.Network
 }
 
-// IsBucket reports whether place is in a bucket.
+// IsBucket reports whether the backup destination is in a bucket.
 func IsBucket(place string) bool { return strings.HasPrefix(place, "s3://") }
 
 // EndpointOf returns the URL of the S3 service, or "" for AWS.
@@ -41,7 +41,7 @@ func (a Access) EndpointOf() string {
 	return ""
 }
 
-// OpenTarget returns the backup target at a place, which is a directory or s3://BUCKET/PREFIX.
+// OpenTarget returns the backup target for a destination, which is a directory or s3://BUCKET/PREFIX.
 func OpenTarget(place string, a Access) (backup.Target, error) {
 	if !IsBucket(place) {
 		if strings.Contains(place, "://") || place == "" {

@@ -214,7 +214,7 @@ func (r *Repairer) asks(ctx context.Context, ref blobref.Ref, id blobref.DeviceI
 		if !ok {
 			continue
 		}
-		found, _ := dev.Find(ctx, ref) // in doubt this device checks
+		found, _ := dev.Find(ctx, ref) // if the lookup fails, this device does the check
 		release()
 		if len(found) > 0 {
 			return false

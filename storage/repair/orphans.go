@@ -23,7 +23,7 @@ import (
 // left only on a device that missed the deletion.
 const (
 	fewOrphans  = 16   // fewer blobs than this are never held
-	manyOrphans = 1000 // so many are always held
+	manyOrphans = 1000 // this many orphans always trigger a hold
 	orphanShare = 10   // in between, they are held if one of so many checked blobs is such a blob
 
 	maxCandidates = 1 << 17 // limits the memory of a search; further blobs wait for a later search

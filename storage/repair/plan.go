@@ -122,7 +122,7 @@ func (pl planner) plan(have blobpool.Locations) plan {
 		return expansion(rg, c) >= expansion(rg, p.write[0].Ref.Fragment.Code)
 	})
 	held := rg.Paused() && pl.complete(have.Filter(pl.notFailed))
-	// The restart of a node makes all blobs short, and must not fill the disks.
+	// A node restart leaves all blobs under-replicated, and that must not fill the disks.
 	p.needsSpace = !held && p.grows && (!p.short || pl.outage) &&
 		slices.ContainsFunc(p.write, func(l blobpool.Location) bool { return pl.cramped[l.Device] })
 	if held || p.needsSpace {

@@ -136,7 +136,7 @@ func (r *Repairer) stillThere(ctx context.Context, ls blobpool.Locations) bool {
 			return true
 		}
 		defer release()
-		found, _ := dev.Find(ctx, l.Ref) // in doubt it is gone
+		found, _ := dev.Find(ctx, l.Ref) // if the lookup fails, treat it as gone
 		return !slices.ContainsFunc(found, func(in blob.Info) bool { return in.Ref == l.Ref })
 	})
 }

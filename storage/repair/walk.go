@@ -17,7 +17,7 @@ const (
 	saveInterval = 10 * time.Second
 	// maxSuspects limits what is saved. A walk with more suspects is repeated from the last point that had fewer.
 	maxSuspects = 4096
-	// A walk reads for so long, or so many bytes, between two pauses. Each pause for clients costs a seek.
+	// A scan reads for this long, or this many bytes, between two pauses. Each pause for clients costs a seek.
 	walkBurst, walkBytes = 50 * time.Millisecond, 8 << 20
 	// dueInterval is how often the workers look for walks that are due or were interrupted.
 	dueInterval = 10 * time.Second

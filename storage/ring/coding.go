@@ -154,7 +154,7 @@ func (r *Ring) indexes(ids []blobref.DeviceID) []int {
 func (d *Device) counts() bool { return d.State != Draining && d.Weight > 0 }
 
 // domains describes the failure domains of a list of devices. A domain or a zone is numbered by the index of its first
-// device. A node with devices in several zones counts for the zone of its first device.
+// device. A node with devices in several zones counts toward the zone of its first device.
 type domains struct {
 	of, zone []int // by device
 	zoned    bool  // several zones have data

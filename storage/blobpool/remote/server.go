@@ -5,7 +5,7 @@
 //   - A [Device] behaves like the local device that it represents: Commit returns nil only after the local device has
 //     synced, and only verified bytes are sent. A broken connection is never reported as a missing or damaged blob.
 //   - A restricted node learns how full a device is, and reaches no blob.
-//   - Bodies are streamed, so memory does not grow with their size. A write whose connection ends early leaves nothing.
+//   - Blobs are streamed, so memory does not grow with their size. A write whose connection ends early leaves nothing.
 //
 // # Dependencies
 //

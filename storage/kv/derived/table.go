@@ -9,7 +9,7 @@
 //   - After [Table.Load], the owner has been told the current state of each row that has changed, however the last
 //     process has ended.
 //   - A Table is computed again if another binary or other settings have made it, or if changes may have been missed.
-//     So its encoding is no stored format, and needs no cluster version.
+//     So its encoding is not a stored format, and needs no cluster version.
 //
 // # Dependencies
 //

@@ -154,8 +154,8 @@ func addToJournal(pb *pebble.Batch, index kv.Index, ev kv.Event) {
 	_ = pb.Set(journalKey(index), value, nil)
 }
 
-// Derived returns the place of the table with the given name; see derived.Open. It returns nil if that table is open
-// already, or if st is nil.
+// Derived returns the on-disk storage for the table with the given name; see derived.Open. It returns nil if that table
+// is open already, or if st is nil.
 func (st *Store) Derived(name, settings string) derived.Disk {
 	if st == nil {
 		return nil

@@ -30,7 +30,8 @@ func (s *Store) fromAllShards() string { return fromShards(append(kv.IndexShards
 // stale during a failover; [Store.Head] is linearizable. If any shard is unavailable, the call fails.
 func (s *Store) Heads(ctx context.Context) ([]kv.Index, error) {
 	var heads []kv.Value
-	// A backup calls Heads often, and should outlast a short failover. The failures count for the control shard.
+	// A backup calls Heads often, and should outlast a short failover. The failures are attributed to the control
+	// shard.
 	err := s.shards[kv.Control].retry(ctx, func(ctx context.Context, _ endpoint) (err error) {
 		heads, err = s.checkedHeads(ctx)
 		return err

@@ -24,7 +24,7 @@ const (
 	opEvents = 6 // index, milliseconds to wait -> news (see appendNews), events
 
 	// See share.Router.
-	opResume = 7 // index, sums -> delta (see sendDelta), news
+	opResume = 7 // index, hashes -> delta (see sendDelta), news
 	opDelta  = 8 // token, milliseconds to wait -> delta, news
 	opSync   = 9 // token, perhaps the hash of the last news -> index, whether the share is unchanged, news
 
@@ -157,7 +157,7 @@ type scan struct {
 	kv.ScanOptions
 	from     []byte // the page has the keys from this one on, or those before it; if empty, it begins at a bound
 	backward bool
-	rows     uint64 // at most
+	rows     uint64 // maximum row count
 }
 
 func (s scan) encode() peer.Message {

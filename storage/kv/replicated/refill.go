@@ -259,7 +259,7 @@ func (r *refill) beginLog(ctx context.Context) error {
 	return nil
 }
 
-// latestTerm returns the latest term of a shard in the reports, if the voters that are not heard are no majority.
+// latestTerm returns the latest term of a shard in the reports, if the voters that did not respond are not a majority.
 func latestTerm(reports map[string][]replicaReport, s kv.Shard) (term uint64, err error) {
 	var newest replicaReport
 	for _, all := range reports {

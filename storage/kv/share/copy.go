@@ -37,7 +37,7 @@ type Kind uint8
 const (
 	Removed    Kind = iota // the row was deleted, or has left the share
 	Held                   // the row is in the share
-	Summarized             // its summary is, with the revision 0
+	Summarized             // only its summary is in the share, with revision 0
 	Passed                 // the row is broadcast: watchers get it, and the Copy does not keep it
 )
 
@@ -185,7 +185,7 @@ func (c *Copy) apply(d Delta, relist string) {
 	c.move(d.Index)
 }
 
-// put stores a row or its sum, and reports whether watchers need the row.
+// put stores a row or its hash, and reports whether watchers need the row.
 func (c *Copy) put(key []byte, change Change) bool {
 	if change.Kind == Held && c.rules.Keeps(key) {
 		c.dropSum(key)
@@ -254,7 +254,7 @@ func (c *Copy) Get(key []byte) (kv.Value, error) {
 	return view{rows: c.rows}.Get(key)
 }
 
-// Watch is like that of kv.Store. The watcher returns kv.ErrClosed once life is done. Unless passed is true, the
+// Watch behaves like kv.Store.Watch. The watcher returns kv.ErrClosed once life is done. Unless passed is true, the
 // watcher may miss changes of the broadcast rows, and so outlasts any break.
 func (c *Copy) Watch(life context.Context, from kv.Index, passed bool) (kv.Watcher, error) {
 	c.mu.Lock()

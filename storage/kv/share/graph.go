@@ -51,7 +51,7 @@ const (
 // recentLen is about half of the bytes that recentValues holds.
 const recentLen = 8 << 20
 
-// recentValues holds the values of the latest commits by their sums, so that most deltas read nothing from the metadata
+// recentValues holds the values of the latest commits by hash, so that most deltas read nothing from the metadata
 // store.
 type recentValues struct {
 	young, old map[uint64]kv.Value
@@ -102,7 +102,7 @@ func (g *graph) apply(ev kv.Event) {
 	g.table.Advance(ev.Index)
 }
 
-// set records a row that was put, or deleted if the revision is 0. It returns the sum of the row, or 0 if the graph
+// set records a row that was put, or deleted if the revision is 0. It returns the hash of the row, or 0 if the graph
 // does not need the value.
 func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 	rule := find(g.rules, key)

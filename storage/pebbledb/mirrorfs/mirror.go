@@ -4,7 +4,7 @@
 //
 //   - A write or sync succeeds only if it has succeeded in all replicas that are in use. These are at least a quorum:
 //     two of three replicas, or one of two.
-//   - A replica that fails, or takes [Deadline] longer than a quorum, is omitted. The other replicas record that by
+//   - A replica that fails, or takes [Deadline] longer than a quorum, is excluded. The other replicas record that by
 //     raising their epoch before the next write succeeds. So a replica with the highest epoch has all that was synced.
 //     [Open] uses no other as its source, and refuses if a quorum is missing, which may have a higher epoch.
 //   - Open makes the replicas equal to a replica that it has verified. [FS.Attach] adds or updates a replica while the
@@ -246,7 +246,7 @@ func (m *FS) Failures() map[string]error {
 	return all
 }
 
-// Shrink drops replicas until n are left: first those that are omitted, and then those that are not in keep. Their
+// Shrink drops replicas until n are left: first those that are excluded, and then those that are not in keep. Their
 // files stay; see Erase. Attach, Shrink and Erase must not be called concurrently.
 func (m *FS) Shrink(n int, keep []string) error {
 	m.mu.Lock()

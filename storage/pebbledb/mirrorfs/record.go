@@ -17,7 +17,7 @@ import (
 type record struct {
 	Epoch   uint64   `json:"epoch"`   // 0 until the replica has been complete once
 	ID      uint64   `json:"id"`      // 0 if an older release has written the record
-	Members []uint64 `json:"members"` // the IDs of all replicas, also of those that are omitted
+	Members []uint64 `json:"members"` // the IDs of all replicas, also of those that are excluded
 }
 
 // recordSize is one sector, so that a record can be overwritten atomically, also on a full disk.

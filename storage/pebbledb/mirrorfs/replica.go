@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// replica is a directory from the time at which it is filled until it is omitted.
+// replica is a directory from the time at which it is filled until it is excluded.
 type replica struct {
 	dir string
 	id  uint64
@@ -123,7 +123,7 @@ func (s *state) each(f func(*replica) error) []error {
 		func(i int) bool { return live[i].failure() == nil })
 }
 
-// all applies a change to every replica, and drops those in which the change fails. If it fails in all, as for a
+// all applies a change to every replica, and excludes those in which the change fails. If it fails in all, as for a
 // missing file, the error goes to the caller. So does a lack of space in too many, if the change can be repeated.
 func (m *FS) all(repeatable bool, change func(*replica) error) error {
 	s := m.state.Load()
@@ -156,7 +156,7 @@ func (m *FS) all(repeatable bool, change func(*replica) error) error {
 	return cmp.Or(m.leaveOut(failed, false), result)
 }
 
-// first returns the result of the first replica that has no error, and omits those that have failed before. read may
+// first returns the result of the first replica that has no error, and excludes those that have failed before. read may
 // still run after first has returned, unless alone is true.
 func first[T any](m *FS, read func(r *replica, alone bool) (T, error)) (v T, err error) {
 	for {
