@@ -100,8 +100,8 @@ var namedKinds = map[string]ids.Kind{
 	"ImportTaskId": ids.ImportSnapshotTask,
 }
 
-// absentCodes maps the names of parameters to the error codes for resources that do not exist. It contains only those
-// that differ from the usual form, InvalidFleetId.NotFound for FleetId. Terraform's provider waits for these codes:
+// absentCodes maps the parameter names to the error codes for resources that do not exist. It contains only those that
+// differ from the usual form, InvalidFleetId.NotFound for FleetId. Terraform's provider waits for these codes:
 // internal/service/ec2/errors.go and find.go.
 var absentCodes = map[string]string{
 	"AllocationId":                           "InvalidAllocationID.NotFound",

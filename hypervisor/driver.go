@@ -138,7 +138,7 @@ type Driver interface {
 	// the layer is frozen. progress is called periodically with the percentage. If ctx is done first, the copying
 	// continues until another call changes the disk.
 	PullDisk(ctx context.Context, name, serial string, rate int, progress func(percent int)) error
-	// ForgetKey makes the hypervisor forget the key of a disk that no VM uses any more. It is not an error if the
+	// ForgetKey removes from the hypervisor the key of a disk that no VM uses any more. It is not an error if the
 	// hypervisor has no such key.
 	ForgetKey(ctx context.Context, serial string) error
 	// AttachNIC attaches a network interface, also for later starts. It does nothing if the VM has an interface with
@@ -162,8 +162,8 @@ type Driver interface {
 	// EventResync. So a watcher that lists the VMs on every EventResync misses no change.
 	Watch(ctx context.Context) <-chan Event
 
-	// Console opens the serial console of a VM that is on, for reading and writing. It ends when it is closed, ctx is
-	// done or the VM is off. Opening it again closes the previous one.
+	// Console opens the serial console of a running VM, for reading and writing. It ends when it is closed, ctx is done
+	// or the VM is off. Opening it again closes the previous one.
 	Console(ctx context.Context, name string) (io.ReadWriteCloser, error)
 	// Screenshot returns a JPEG picture of the first display. With wake, it presses the shift key first.
 	Screenshot(ctx context.Context, name string, wake bool) ([]byte, error)
@@ -252,7 +252,7 @@ type Hardware struct {
 // EventKind is the kind of an event.
 type EventKind uint8
 
-// The kinds of events.
+// The event kinds.
 const (
 	// EventResync means that events may have been lost, so the watcher must list the VMs again. It names no VM.
 	EventResync EventKind = iota
@@ -290,7 +290,7 @@ type Capacity struct {
 	Version string
 }
 
-// Accel is how guests are executed.
+// Accel is the accelerator that executes guests.
 type Accel string
 
 // The ways to execute guests.

@@ -298,7 +298,7 @@ func ignoreClosed(err error) error {
 }
 
 // beginCensus makes the watchers count the connections of a namespace, which must have its rules. A nil namespace means
-// that of the host.
+// the host's namespace.
 func beginCensus(c *atomic.Pointer[census], ns *link.Namespace, kind string) error {
 	if c.Load() != nil {
 		return nil

@@ -59,7 +59,7 @@ func newNetwork(h *Host, id string) *network {
 		services: services{viewChanged: make(chan struct{}, 1)}, balancers: map[string]*balancerGuest{}}
 }
 
-// Apply gives a network the state that want describes, and changes only what differs. If a part is invalid or fails,
+// Apply reconciles a network with the desired state want, and changes only what differs. If a part is invalid or fails,
 // Apply continues with the others and returns all errors, joined. An invalid part fails closed: it loses its previous
 // permissions.
 func (h *Host) Apply(ctx context.Context, want Network) error {

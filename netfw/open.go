@@ -83,7 +83,7 @@ type Host struct {
 }
 
 // Open checks that the process has the necessary privileges and that no other server owns the prefix, and returns a
-// Host. It changes nothing, but begins to do in the background what Config.Firewalls asks for.
+// Host. It changes nothing, but starts the background work that Config.Firewalls requests.
 func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if cfg.Prefix == "" {
 		cfg.Prefix = "au"

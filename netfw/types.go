@@ -20,10 +20,10 @@ type Network struct {
 	CIDRs []netip.Prefix
 	// Subnets must include those of the interfaces on this host. The router has the first address of each subnet.
 	Subnets []Subnet
-	// ACLs are the network ACLs by their ids. A subnet without one lets everything pass.
+	// ACLs are the network ACLs by id. A subnet without one lets everything pass.
 	ACLs map[string]ACL
-	// Routes are the route tables by their ids. A subnet without one has default routes to an internet gateway. Public
-	// IPv4 addresses have an effect only in subnets with a route to an internet gateway.
+	// Routes are the route tables by id. A subnet without one has default routes to an internet gateway. Public IPv4
+	// addresses have an effect only in subnets with a route to an internet gateway.
 	Routes map[string]RouteTable
 	// InterfaceEndpoint is the id of any interface endpoint. With one, all subnets may connect to the Endpoint.
 	InterfaceEndpoint string
@@ -50,7 +50,7 @@ type Network struct {
 	VNI int
 	// Remote are the network interfaces on other hosts.
 	Remote []Remote
-	// Listeners are those of the network load balancers on this host. They must not be changed after Apply.
+	// Listeners belong to the network load balancers on this host. They must not be changed after Apply.
 	Listeners []Listener
 }
 
@@ -161,7 +161,7 @@ type Group = nft.Group
 // that matches none is dropped.
 type ACL = nft.ACL
 
-// Timeouts says for how long idle connections are tracked.
+// Timeouts specifies for how long idle connections are tracked.
 type Timeouts = nft.Timeouts
 
 // ACLEntry allows or denies the packets of a rule.

@@ -64,7 +64,7 @@ const (
 	Data                     // payload data; AWS clients sign a checksum header instead of the body
 )
 
-// Caller is who has signed a request.
+// Caller identifies the signer of a request.
 type Caller struct {
 	iam.Principal
 	Scheme    string // how the request was signed; also set with an error

@@ -53,7 +53,7 @@ type process struct {
 	err           error          // set before exited is closed
 }
 
-// NewNode returns a node with an empty data directory, without starting it. flags are those of "aureole serve".
+// NewNode returns a node with an empty data directory, without starting it. flags are passed to "aureole serve".
 func (c *Cloud) NewNode(flags ...string) *Node {
 	c.t.Helper()
 	c.mu.Lock()
@@ -105,7 +105,7 @@ func (n *Node) config() (config.Config, error) {
 	return cfg, err
 }
 
-// clocks gives a node an uptime in virtual time. The real uptime would look like a jump of the clock.
+// clocks gives a node an uptime in virtual time. The real uptime would look like a clock jump.
 type clocks struct {
 	bootID          string
 	booted, started time.Time

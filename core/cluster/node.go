@@ -357,7 +357,7 @@ func CheckAddress(address string) error {
 	return nil
 }
 
-// connect begins to accept calls of other nodes on the listener.
+// connect starts to accept calls of other nodes on the listener.
 func (n *Node) connect() (*membership.Node, error) {
 	dir := n.cfg.Dir
 	if !n.joined {

@@ -30,7 +30,8 @@ import (
 
 const (
 	root = "/sys/fs/cgroup"
-	// parent is libvirt's default partition, and suffix what libvirt appends to the directory of a partition below it.
+	// parent is libvirt's default partition, and suffix is what libvirt appends to the directory of a partition below
+	// it.
 	parent, suffix = "machine", ".partition"
 	// processes is the leaf cgroup into which Add moves processes. In cgroup v2, a group with children cannot contain
 	// processes.

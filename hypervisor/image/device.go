@@ -115,7 +115,7 @@ func (d *Device) request(command uint16, p []byte, offset int64) error {
 	case command == nbdRead:
 		_, err = io.ReadFull(d.conn, p)
 	}
-	if errors.Is(err, io.EOF) { // the end of the connection, which callers must not take for the end of the disk
+	if errors.Is(err, io.EOF) { // the connection closed; callers must not mistake this for the end of the disk
 		return io.ErrUnexpectedEOF
 	}
 	return err

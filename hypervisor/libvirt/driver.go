@@ -326,7 +326,7 @@ func (d *Driver) Get(ctx context.Context, name string) (hypervisor.VM, error) {
 	return m, nil
 }
 
-// inactive returns the description for the next start of a VM, and live that of the current run.
+// inactive returns a VM's domain XML for its next start. live returns the XML of the current run.
 func inactive(l *lv.Libvirt, dom lv.Domain) (*libvirtxml.Domain, error) {
 	return readXML(l, dom, lv.DomainXMLInactive|lv.DomainXMLSecure)
 }

@@ -27,7 +27,7 @@ const firstUID, uids = 0x7000_0000, 0x0ffe_0000
 
 const kvmDevice = "/dev/kvm"
 
-// uidOf returns the user id of a VM. It follows from the name, so that nothing has to be stored, and so that a file
+// uidOf returns the user id of a VM. It is derived from the name, so that nothing has to be stored, and so that a file
 // which a former VM has left behind does not pass to the next.
 func uidOf(name string) uint32 {
 	sum := sha256.Sum256([]byte("emulator\x00" + name))

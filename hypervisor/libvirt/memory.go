@@ -243,8 +243,8 @@ func arrangeAsSaved(x, saved *lx.Domain) error {
 	return nil
 }
 
-// memoryArguments returns the emulator's arguments for a memory file, if there is one. They win over those of the
-// daemon.
+// memoryArguments returns the emulator's arguments for a memory file, if there is one. They override the daemon's
+// arguments.
 func memoryArguments(s *hypervisor.Spec, share string) []string {
 	if s.MemoryFile == "" {
 		return nil

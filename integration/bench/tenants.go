@@ -83,7 +83,7 @@ func (r *resident) calls(page string) []tenant.Call {
 	}
 }
 
-// measure has a number of clients make calls in turn. A call that fails ends the measurement with an error.
+// measure runs clients that cycle through the calls. A call that fails ends the measurement with an error.
 func (r *resident) measure(ctx context.Context, d time.Duration, clients int, calls ...tenant.Call) (sample, error) {
 	workers := make([]worker, clients)
 	for i := range workers {

@@ -5,7 +5,7 @@
 // cleared the fault. The test's own process serves the file system, so the test should use [Disk.Backing] to look at
 // files.
 //
-// The package needs root. It is independent of the server.
+// The package needs root. It does not depend on the server.
 package faultfs
 
 import (
@@ -63,7 +63,7 @@ func Ext4(t testing.TB, dir string, size int64) {
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 }
 
-// Fill takes all free space of the file system of dir, as another program might. release gives the space back.
+// Fill uses up all free space of the file system of dir, as another program might. release gives the space back.
 func Fill(t testing.TB, dir string) (release func()) {
 	t.Helper()
 	f := testutil.MustGet(os.CreateTemp(dir, "filler"))(t)

@@ -4,8 +4,8 @@
 // # Guarantees
 //
 //   - Traffic is allowed only for the uplinks of one prefix, with each firewall's own tools, and only if it has rules
-//     in the namespace of the process.
-//   - Opening can be repeated, and Remove undoes it.
+//     in the process's namespace.
+//   - Opening a firewall is idempotent, and Remove undoes it.
 //   - Problems are found by sending packets, not by reading rules.
 //   - No program is run while no rule changes, unless the host uses the legacy iptables, which has no events.
 //
@@ -41,7 +41,7 @@ const (
 	Off   Mode = "off"
 )
 
-// Program is a program that keeps a firewall.
+// Program identifies software that manages a host firewall.
 type Program string
 
 // The programs that this package knows.
@@ -78,7 +78,7 @@ func (f Firewalls) Probe(ctx context.Context, ipv6 bool) ([]link.Way, error) {
 	return link.ProbeForwarding(ctx, f.Prefix+"u", f.Prefix, ipv6)
 }
 
-// Active returns the programs that have rules in the namespace of the process.
+// Active returns the programs that have rules in the process's namespace.
 func Active(ctx context.Context) (all []Program, _ error) {
 	rules, err := filterRules(ctx, "iptables")
 	if strings.Contains(rules, "-N "+dockerUser+"\n") {

@@ -77,7 +77,7 @@ type FlowTable struct {
 	buf              []byte
 }
 
-// OpenFlows opens the table of a namespace. A nil namespace means that of the process. The caller closes the table.
+// OpenFlows opens the table of a namespace. A nil namespace means the process's own. The caller closes the table.
 func OpenFlows(n *Namespace) (*FlowTable, error) {
 	var cfg netlink.Config
 	if n != nil {
@@ -186,7 +186,7 @@ func errorIn(m syscall.NetlinkMessage) error {
 }
 
 // EndFlows deletes the tracked connections for which f returns true. Their packets then no longer pass as replies. A
-// nil namespace means that of the process.
+// nil namespace means the process's own.
 func (n *Namespace) EndFlows(f func(Flow) bool) error {
 	t, err := OpenFlows(n)
 	if err != nil {

@@ -141,7 +141,7 @@ func (n *Namespace) RemoveLimiter(l Limiter) error {
 	return errors.Join(DeleteLink(n, l.devices()[0]), DeleteLink(n, l.devices()[1]))
 }
 
-// Objects returns what Limit creates for a tap, except the filters.
+// Objects returns the kernel objects that Limit creates for a tap, except the filters.
 func (l Limiter) Objects(tap string) []Object {
 	all := []Object{{Kind: KindQdisc, Link: tap}}
 	for _, name := range l.devices() {

@@ -98,7 +98,7 @@ func (n *Namespace) EnsureNATGateway(own *Namespace, g NATGateway) (netlink.Link
 		own.Handle.RouteReplace(&route))
 }
 
-// NATGatewayObjects returns what EnsureNATGateway creates in the gateway's own namespace.
+// NATGatewayObjects returns the kernel objects that EnsureNATGateway creates in the gateway's own namespace.
 func NATGatewayObjects(name string) []Object {
 	_, inside := UplinkObjects("", name)
 	return inside

@@ -312,9 +312,9 @@ func (t *Table) Balanced() (map[netip.Addr]Balanced, error) {
 	return all, nil
 }
 
-// ApplyProxy gives the table the rules for the namespace of a load balancer's proxy, which may begin connections only
-// to the blocks of its network, and not to the resolver there. The rules track no connections: a process without raw
-// sockets cannot begin a connection other than by a SYN.
+// ApplyProxy installs the rules for the namespace of a load balancer's proxy, which may begin connections only to the
+// blocks of its network, and not to the resolver there. The rules track no connections: a process without raw sockets
+// cannot begin a connection other than by a SYN.
 func (t *Table) ApplyProxy(blocks []netip.Prefix, resolver netip.Addr) error {
 	const syn, ack = 0x02, 0x10
 	begin := []rule{drops("to the resolver "+resolver.String(), within(netip.PrefixFrom(resolver, 32), false))}

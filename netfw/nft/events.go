@@ -14,7 +14,7 @@ import (
 // Events is a subscription to the nftables transactions that any program commits in the process's namespace.
 type Events struct{ conn *socket.Conn }
 
-// Subscribe begins to collect events. The caller closes the result.
+// Subscribe starts to collect events. The caller closes the result.
 func Subscribe() (*Events, error) {
 	conn, err := socket.Socket(unix.AF_NETLINK, unix.SOCK_RAW, unix.NETLINK_NETFILTER, "nftables", nil)
 	if err == nil {

@@ -112,7 +112,7 @@ func (s *spanSet) add(conn *nftables.Conn, table *nftables.Table, id uint32) err
 // maxSpans is the maximum number of spans in one message. The elements must fit into one netlink attribute of 64 KiB.
 const maxSpans = 400
 
-// service is what a rule allows, without the peer.
+// service is the protocol and ports that a rule allows, without the peer.
 type service struct {
 	protocol int
 	from, to int    // ICMP type and code

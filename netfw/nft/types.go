@@ -134,10 +134,11 @@ type Flow struct {
 	Packets, Bytes uint64
 }
 
-// Balanced counts what an interface of a load balancer has forwarded in both directions since it came to the host.
+// Balanced counts the traffic that an interface of a load balancer has forwarded in both directions since it came to
+// the host.
 type Balanced struct{ Flows, Packets, Bytes uint64 }
 
-// NATCounters counts what a NAT gateway has done. Bytes include the headers of IP.
+// NATCounters holds a NAT gateway's traffic counters. Bytes include IP headers.
 type NATCounters struct {
 	Packets, Bytes           uint64 // forwarded from the side that began the connection
 	ReplyPackets, ReplyBytes uint64 // forwarded to that side

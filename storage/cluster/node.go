@@ -43,7 +43,7 @@ type Config struct {
 	Shares        share.Rules
 	HeartbeatRows string
 	NewGuard      NewGuard // may be nil
-	// MasterKeys returns the versions of the master key for a new node, including all that were committed before.
+	// MasterKeys returns the master key versions for a new node, including all that were committed before.
 	MasterKeys func(context.Context) ([][]byte, error)
 	Peers      []string // further addresses at which nodes that do not respond are looked for; see moved.go
 	Disk       Disk     // if it is nil, a damaged store is not replaced
@@ -106,9 +106,9 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 	return n
 }
 
-// Resume rejoins the cluster, and waits until the metadata store can be read. seeds are the addresses of nodes by their
-// ids, and are used until this node has the roster. If the cluster has a version that this binary does not know, the
-// error is ErrNewerVersion.
+// Resume rejoins the cluster, and waits until the metadata store can be read. seeds are the addresses of nodes by id,
+// and are used until this node has the roster. If the cluster has a version that this binary does not know, the error
+// is ErrNewerVersion.
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
 	defer func() { err = cmp.Or(n.store.checkVersion(), err) }()
 	release := n.HoldCrowd()

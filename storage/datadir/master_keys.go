@@ -88,7 +88,7 @@ func linesOfMasterKeys(text []byte) (lines [][]byte) {
 	return lines
 }
 
-// MasterKeys returns the versions of the master key in a directory that may be in use.
+// MasterKeys returns the master key versions in a directory that may be in use.
 func (s Secrets) MasterKeys(path string) ([][]byte, error) { return s.readMasterKeys(path, false) }
 
 func (s Secrets) readMasterKeys(path string, repair bool) ([][]byte, error) {
@@ -120,7 +120,7 @@ func (d *Dir) writeMasterKeys(keys [][]byte) error {
 	return d.save(func(path string) error { return writeWithCopy(filepath.Join(path, masterKeyFile), text, 0o600) })
 }
 
-// NodeKey returns the first version of the master key. It generates that key on the first start.
+// NodeKey returns the first master key version. It generates that key on the first start.
 func (d *Dir) NodeKey() ([]byte, error) {
 	keys, err := d.readMasterKeys(true)
 	switch {
@@ -137,10 +137,10 @@ func (d *Dir) NodeKey() ([]byte, error) {
 	return key, d.writeMasterKeys([][]byte{key})
 }
 
-// MasterKeys returns the versions of the master key.
+// MasterKeys returns the master key versions.
 func (s *Store) MasterKeys() ([][]byte, error) { return s.dir.readMasterKeys(false) }
 
-// MergeMasterKeys adds the versions of the master key that only another directory has, and returns all versions.
+// MergeMasterKeys adds the master key versions that only another directory has, and returns all versions.
 func (d *Dir) MergeMasterKeys(other string) ([][]byte, error) {
 	keys, err := d.readMasterKeys(false)
 	if err != nil {
@@ -152,8 +152,8 @@ func (d *Dir) MergeMasterKeys(other string) ([][]byte, error) {
 	return keys, d.writeMasterKeys(keys)
 }
 
-// SaveMasterKeys replaces the versions of the master key. If the metadata store has several copies, the keys are
-// durable in at least two directories.
+// SaveMasterKeys replaces the master key versions. If the metadata store has several copies, the keys are durable in at
+// least two directories.
 func (s *Store) SaveMasterKeys(keys [][]byte) error {
 	err := s.dir.writeMasterKeys(keys)
 	if c := s.Copies(); err == nil && c.Keys < min(c.Store, 2) {

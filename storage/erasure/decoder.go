@@ -49,7 +49,7 @@ func (c *Codec) NewDecoder(sources []Source) *Decoder {
 func (d *Decoder) Expect(off, n int64) { d.from, d.to = off, min(off+n, d.fragment.Blob().Size) }
 
 // WriteRange writes n bytes of the blob to w, beginning at off, or fewer if the blob ends before. It returns how many
-// bytes were written. An error of w is returned unchanged. If ctx is done during the call, all later reads fail.
+// bytes were written. An error from w is returned unchanged. If ctx is done during the call, all later reads fail.
 func (d *Decoder) WriteRange(ctx context.Context, w io.Writer, off, n int64) (done int64, err error) {
 	if off < 0 {
 		return 0, fmt.Errorf("erasure: read at %d", off)

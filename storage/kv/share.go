@@ -19,8 +19,8 @@ type Share interface {
 	Index() Index
 	// View calls Sync and returns a snapshot of the rows whose values the copy keeps.
 	View(ctx context.Context) (View, error)
-	// List is like View, but the snapshot has all rows of the share with a prefix. A row with the revision 0 is a
-	// summary of the stored row.
+	// List is like View, but the snapshot has all rows of the share with the given prefix. A row with the revision 0 is
+	// a summary of the stored row.
 	List(ctx context.Context, prefix string) (View, error)
 	// Watch returns a watcher that need not report rows which the Share does not cover. The watcher survives lost
 	// connections.

@@ -130,8 +130,8 @@ func (l *link) inUse() bool {
 	return l.used.Swap(false) || len(l.all) > len(l.idle) || s != nil && s.life.Err() == nil && len(s.slots) > 0
 }
 
-// rest waits for the next call, or the end of the link. Without pings nobody would notice that a connection has broken,
-// so rest closes the connections that stay unused.
+// rest waits for the next call, or until the link is closed. Without pings a broken connection would go unnoticed, so
+// rest closes the connections that stay unused.
 func (l *link) rest() {
 	for stale := time.After(l.n.cfg.Timeout); ; {
 		select {
@@ -323,7 +323,7 @@ func (l *link) closeAll() {
 	l.idle = nil
 }
 
-// Reaches reports whether the node with an id responds at an address. It takes up to Config.Timeout.
+// Reaches reports whether the node with the given id responds at an address. It takes up to Config.Timeout.
 func (n *Node) Reaches(id, address string) bool {
 	_, err := n.CallAt(n.life, id, address, ping, nil)
 	return err == nil

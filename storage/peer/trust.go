@@ -8,7 +8,7 @@ import (
 	"net/netip"
 )
 
-// Trust says who belongs to the cluster. With the zero value, everybody who knows the cluster secret does.
+// Trust defines which nodes belong to the cluster. With the zero value, everybody who knows the cluster secret does.
 //
 // A node that was unreachable does not know the nodes that have joined meanwhile, and may need one of them to catch up.
 // So a node that is not listed is accepted if a listed node has endorsed it (signed a certificate for it), directly or
@@ -25,7 +25,7 @@ type Trust struct {
 	sources map[netip.Addr]bool // IP addresses from which the nodes dial
 }
 
-// Trusted is what a node knows about another node.
+// Trusted is the trust information about another node.
 type Trusted struct {
 	Key     PublicKey // zero if the node proves who it is with the cluster secret
 	Stores  bool      // it has a replica of the metadata store

@@ -16,7 +16,7 @@ const Linux = false
 
 // Substitutes for the Linux constants. An unsupported option is -1, which the kernel rejects.
 const (
-	ClockBoottime  = unix.CLOCK_MONOTONIC // which on macOS continues during sleep
+	ClockBoottime  = unix.CLOCK_MONOTONIC // on macOS this clock continues during sleep
 	TCPUserTimeout = -1
 	SetLease       = -1
 	OpenDirect     = 0
@@ -44,5 +44,5 @@ func Memory() int64 { return 0 }
 // PeerUser returns errors.ErrUnsupported.
 func PeerUser(*net.UnixConn) (uint32, error) { return 0, errors.ErrUnsupported }
 
-// YieldToOthers asks for the lowest priority for CPUs.
+// YieldToOthers requests the lowest CPU priority.
 func YieldToOthers() { _ = unix.Setpriority(unix.PRIO_PROCESS, 0, 19) }

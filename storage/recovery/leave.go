@@ -185,7 +185,7 @@ func (l *leaving) openIntact(ctx context.Context, path string) (*local.Store, er
 	return st, err
 }
 
-// salvage gives the metadata store of the server the newest replica of each shard, unless an earlier call has done so.
+// salvage copies into the server's metadata store the newest replica of each shard, unless an earlier call has done so.
 func (l *leaving) salvage(ctx context.Context) error {
 	if _, err := os.Stat(l.dir.ReplayedLog()); err == nil {
 		return nil
@@ -274,7 +274,7 @@ func (l *leaving) pathOf(d ring.Device) string {
 	return ""
 }
 
-// takeDevices gives the server the devices of the survivors, and removes those of the other nodes from the ring.
+// takeDevices assigns the survivors' devices to the server, and removes all other nodes' devices from the ring.
 func (l *leaving) takeDevices(ctx context.Context, state *local.Store) error {
 	m, err := repair.OpenManager(ctx, repair.ManagerConfig{
 		Store: state, Pool: blobpool.DefaultConfig(), Ring: ring.DefaultConfig(),

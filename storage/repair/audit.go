@@ -98,7 +98,7 @@ func (r *Repairer) auditInterval() time.Duration {
 	return r.cfg.AuditInterval
 }
 
-// auditDevice continues the walk over a device, and reports whether the walk has reached the end.
+// auditDevice continues scrubbing a device, and reports whether it has finished.
 func (r *Repairer) auditDevice(ctx context.Context, dev blobpool.Local, p *blob.Progress, res *AuditResult) bool {
 	before := p.Walk.Damaged
 	err := r.walk(ctx, dev, blob.Scrub, p, func(in blob.Info) (int64, error) {
@@ -124,7 +124,7 @@ func (r *Repairer) AuditProgress() float64 {
 	return min(1, float64(r.counters.AuditPosition.Load())/float64(max(live.Load(), 1)))
 }
 
-// auditBlob verifies a replica. It returns only errors that must end the walk.
+// auditBlob verifies a replica. It returns only errors that must abort the scrub.
 func (r *Repairer) auditBlob(ctx context.Context, dev blobpool.Local, in blob.Info, res *AuditResult) error {
 	// Verify without the lock of the blob. repairDamage takes the lock and verifies damaged replicas again.
 	id, ref := dev.ID(), in.Ref

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// reclaimInterval is how often a device that is short of space gets back the space of deleted blobs.
+	// reclaimInterval is how often a device that is short of space reclaims the space of deleted blobs.
 	reclaimInterval = time.Second
 	// The dead-byte fractions at which a segment is compacted: lowSpaceDead on a device that is short of space, and
 	// anyDead on the operator's request.

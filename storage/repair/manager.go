@@ -242,8 +242,8 @@ func (m *Manager) create(ctx context.Context, rg *ring.Ring) error {
 	return nil
 }
 
-// Stage adds a ring change to a batch of the control shard, with the condition that nobody else has changed the ring.
-// It returns the next ring and the plan. The caller commits the batch, and then calls Reload.
+// Stage adds a ring change to a control shard batch, with the condition that nobody else has changed the ring. It
+// returns the next ring and the plan. The caller commits the batch, and then calls Reload.
 func (m *Manager) Stage(
 	ctx context.Context, batch *kv.Batch, change func(*ring.Builder) error,
 ) (*ring.Ring, *ring.Plan, error) {

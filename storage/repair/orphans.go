@@ -49,7 +49,7 @@ func (r *Repairer) doubt() error {
 	return nil
 }
 
-// orphanSearch holds what one search for orphans has found. walk may be called concurrently, and finish at the end.
+// orphanSearch holds the results of one orphan scan. walk may be called concurrently, and finish at the end.
 type orphanSearch struct {
 	r *Repairer
 

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// watchInterval is how often the load and the devices are looked at.
+	// watchInterval is how often the load and the devices are checked.
 	watchInterval = 500 * time.Millisecond
 	// A node counts as busy for busyFor after a watchInterval with at least busyRequests client requests or busyBytes
 	// bytes. Lighter traffic, such as a probe or an open console, does not slow down repair.

@@ -86,8 +86,9 @@ func (l *fragmentLayout) set(p, slot, d int) {
 	l.over[d]++
 }
 
-// fill gives each empty slot of a partition to a device for which ok is true. The choice is random, with a chance in
-// proportion to what a device lacks, so that every device shares partitions with all others, and all help to repair it.
+// fill assigns each empty slot of a partition to a device for which ok is true. The choice is random, with a chance in
+// proportion to a device's remaining share, so that every device shares partitions with all others, and all help to
+// repair it.
 func (l *fragmentLayout) fill(p int, rng *rand.Rand, ok func(slot int, d *Device) bool) {
 	for slot, old := range l.row(p) {
 		chosen, total := none, 0.0

@@ -70,12 +70,12 @@ type resource struct {
 
 	// Hooks for logic that declared calls cannot express. Each function may be nil.
 	derive   func(*job, object) // changes a copy of the properties to the form that the calls need; makes no call
-	prepare  func(*job)         // before the id is chosen
-	updating func(*job)         // before an update that is not a rollback
-	created  func(*job)         // after create, with its result
-	apply    func(*job)         // after update
+	prepare  func(*job)         // runs before the id is chosen
+	updating func(*job)         // runs before an update that is not a rollback
+	created  func(*job)         // runs after create, with its result
+	apply    func(*job)         // runs after update
 	settle   func(*job)         // waits until the resource works
-	deleting func(*job)         // before remove
+	deleting func(*job)         // runs before remove
 	describe func(*job) any     // replaces the first call in read
 	observe  func(*job, object) // completes the description for drift
 	adjust   func(*stack.Type)

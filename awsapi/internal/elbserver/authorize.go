@@ -121,7 +121,7 @@ func OnNamedIfExists[In any](c *Call, in In) error {
 	return err
 }
 
-// Keys holds the values of condition keys, by their names in lower case.
+// Keys holds the values of condition keys, by lower-case name.
 type Keys map[string][]string
 
 // Add adds values to an elasticloadbalancing condition key, such as "scheme".

@@ -45,12 +45,12 @@ func (c *Client) ListDomains(ctx context.Context) (all []hostedzone.Domain, err 
 	return all, err
 }
 
-// GrantDomain gives a domain to an account.
+// GrantDomain assigns a domain to an account.
 func (c *Client) GrantDomain(ctx context.Context, name, account string) error {
 	return c.call(ctx, http.MethodPut, "domains", hostedzone.Domain{Name: hostedzone.Name(name), Account: account}, nil)
 }
 
-// RevokeDomain takes a domain back.
+// RevokeDomain removes a domain's assignment.
 func (c *Client) RevokeDomain(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodDelete, "domains?name="+url.QueryEscape(name), nil, nil)
 }

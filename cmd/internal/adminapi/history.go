@@ -46,7 +46,7 @@ type Holder struct {
 	Objects     int64  `json:"objects"` // versions without delete markers
 }
 
-// How many buckets largest reads, and how many holders of each kind it returns.
+// How many buckets largest reads, and how many accounts and buckets it returns.
 const maxRanked, topRanks = 50_000, 10
 
 func (h *handler) largest(r *http.Request) (any, error) {

@@ -25,7 +25,7 @@ func checkFirewalls(ctx context.Context, dir string, cfg config.Config) []findin
 		return []finding{{"firewall", unchecked, "cannot send a probe: " + err.Error(),
 			"Check from an instance that it can reach another machine."}}
 	}
-	active, _ := hostfw.Active(ctx) // only for the wording
+	active, _ := hostfw.Active(ctx) // only affects the message
 	all := []finding{judgeForwarding(cfg, serverRuns(ctx, dir), active, blocked)}
 	for _, p := range active {
 		command := "ufw allow %d:%d/udp"

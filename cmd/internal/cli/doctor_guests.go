@@ -20,7 +20,7 @@ import (
 // checkTimeout is how long libvirt and the firewalls may take. libvirt examines the emulator at its first call.
 const checkTimeout = time.Minute
 
-// checkGuests checks what virtual machines need.
+// checkGuests checks the prerequisites for running VMs.
 func checkGuests(ctx context.Context, dir string, cfg config.Config) []finding {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()

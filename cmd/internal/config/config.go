@@ -185,7 +185,7 @@ type Config struct {
 	LifecycleDay time.Duration // length of a day for lifecycle rules; shorter in tests
 }
 
-// AutoMemoryLimit is the MemoryLimit that stands for a share of the memory of the machine or the cgroup.
+// AutoMemoryLimit is the MemoryLimit that selects a fraction of the machine's or cgroup's memory.
 const AutoMemoryLimit = -1
 
 // EncryptionS3 is S3's name for SSE-S3.
@@ -452,7 +452,7 @@ func (c *Config) validateInstances() error {
 		c.InstanceTypes = abs
 	}
 	switch {
-	case !(c.VCPUOvercommit >= 1 && c.VCPUOvercommit <= 1000): // also NaN
+	case !(c.VCPUOvercommit >= 1 && c.VCPUOvercommit <= 1000): // this form also rejects NaN
 		return fmt.Errorf("vcpu-overcommit: %v is outside 1 to 1000", c.VCPUOvercommit)
 	case c.RelayAbove < 0:
 		return fmt.Errorf("relay-above: %d is negative; 0 turns relays off", c.RelayAbove)

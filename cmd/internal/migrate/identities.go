@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 )
 
-// entity holds what GetAccountAuthorizationDetails says about a user, a group or a policy.
+// entity holds the GetAccountAuthorizationDetails entry for a user, a group or a policy.
 type entity struct {
 	UserName, GroupName, PolicyName, Path string
 

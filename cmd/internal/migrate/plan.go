@@ -90,7 +90,7 @@ func (c *bucketCopy) copyVersions(parent context.Context) error {
 	return nil
 }
 
-// memory estimates the bytes that a key takes, up to maxWaiting.
+// memory estimates the memory that a key uses, up to maxWaiting.
 func (k Key) memory() int64 {
 	n := len(k.Name)
 	for _, v := range k.Versions {
@@ -154,7 +154,7 @@ func batches[T any](from <-chan T, limit int, weight func(T) int) iter.Seq[[]T] 
 	}
 }
 
-// entry returns the member of bucketCopy.listed for a version, or for a whole key if the ID is empty.
+// entry returns the key in bucketCopy.listed for a version, or for a whole key if the ID is empty.
 func entry(n object.VersionName) string { return n.ID + " " + n.Key }
 
 // label names a version in the report.

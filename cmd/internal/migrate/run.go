@@ -62,7 +62,7 @@ type sample struct {
 	items, bytes int64
 }
 
-// NewRun begins a run. The caller must call End.
+// NewRun starts a run. The caller must call End.
 func NewRun(o Options) *Run {
 	// The source may control Identity. Hash the kind and account too, so that it cannot impersonate another source.
 	source := xxhash.Sum64String(o.Kind + " " + o.Account + " " + cmp.Or(o.Identity, o.Source))
@@ -83,7 +83,7 @@ func (r *Run) update(change func(*migration.Report)) {
 	change(&r.report)
 }
 
-// Step describes what the run does now, such as "images".
+// Step sets the run's current step, such as "images".
 func (r *Run) Step(name string) {
 	r.update(func(p *migration.Report) { p.Progress.Step = printable(name) })
 }
@@ -202,7 +202,7 @@ func (r *Run) snapshot(findings int) migration.Report {
 	return out
 }
 
-// End returns the final report. err is what has interrupted the run, or nil.
+// End returns the final report. err is the error that interrupted the run, or nil.
 func (r *Run) End(err error) migration.Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()

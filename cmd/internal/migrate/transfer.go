@@ -127,7 +127,7 @@ func (c *bucketCopy) open(ctx context.Context, t *task, body bool) (_ *change, _
 	return ch, o.Body, ch.describe(o)
 }
 
-// sizedBody fails unless a body has its declared size, and tells errors of the source from those of the target.
+// sizedBody fails unless a body has its declared size, and distinguishes source errors from target errors.
 type sizedBody struct {
 	from io.Reader
 	read *atomic.Int64

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// explanation explains why a request was denied. docs/reference/admin-api.md describes its members.
+// explanation explains why a request was denied. docs/reference/admin-api.md describes its fields.
 type explanation struct {
 	RequestID  string      `json:"requestId"`
 	Time       time.Time   `json:"time"`
@@ -55,7 +55,7 @@ func (x *explanation) add(d *iam.Denial, statements []policy.Match) {
 	}
 }
 
-// withoutOtherAccounts returns the explanation for the account of the caller, or nil if no other account has a part in
+// withoutOtherAccounts returns the explanation for the account of the caller, or nil if no other account is involved in
 // the denial. x has only what the response has told the caller. The context is omitted, because its keys are those that
 // the other account's policy asks for, and its values may be that account's tags.
 func (x explanation) withoutOtherAccounts(d *iam.Denial, account string) *explanation {

@@ -40,7 +40,7 @@ func (s *Server) hostServes(ctx context.Context, host, account string) (bool, er
 	return s.host.guard.Load().Serves(ctx, host, account)
 }
 
-// serveHosts begins to serve the calls of compute-only nodes.
+// serveHosts starts to serve the calls of compute-only nodes.
 func (s *Server) serveHosts(ctx context.Context) error {
 	if s.node.ComputeOnly() {
 		return nil

@@ -80,7 +80,7 @@ func (l borrowedListener) Close() error { return l.SetDeadline(time.Now()) }
 // based on the status alone.
 func respondStarting(w http.ResponseWriter, r *http.Request) {
 	if r.RequestURI == awshttp.MinIOLivenessPath && r.Header.Get("Authorization") == "" {
-		return // with 200, or the node would be restarted while it waits
+		return // respond with 200; otherwise the node would be restarted while it waits
 	}
 	contentType, body := "text/plain", "not ready\n"
 	if r.RequestURI != awshttp.ReadinessPath {

@@ -1,4 +1,4 @@
-// Package trace shows the operator the requests of all nodes as they end.
+// Package trace shows the operator the requests of all nodes as they complete.
 //
 // A reader polls. Its first poll makes each node keep the requests that match its filter, and a node stops that when
 // the polls stop. So every poll is authorized, a request never waits for a reader, and without a reader a request costs
@@ -25,11 +25,11 @@ const Action = "TraceRequests"
 
 const (
 	maxReaders  = 16
-	bufferBytes = 1 << 20          // buffer bytes of one reader on one node
+	bufferBytes = 1 << 20          // buffer size per reader and node
 	idleTimeout = 10 * time.Second // after the last poll
 )
 
-// Nodes reaches the other nodes of a cluster.
+// Nodes gives access to the other nodes of a cluster.
 type Nodes interface {
 	Name() string
 	ServeTraces(serve func(ctx context.Context, request []byte) ([]byte, error))

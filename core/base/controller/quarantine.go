@@ -101,7 +101,7 @@ func (q *Quarantine) Close() {
 	q.store()
 }
 
-// store forgets the items that are no longer suspect, and saves the journal. The caller holds q.mu.
+// store drops the items that are no longer suspect, and saves the journal. The caller holds q.mu.
 func (q *Quarantine) store() {
 	maps.DeleteFunc(q.journal.Items, func(_ string, i *Item) bool {
 		return !i.Running && (i.Crashes == 0 || time.Since(q.started) > i.duration()+observation)
@@ -123,7 +123,7 @@ func (q *Quarantine) List() []Item {
 	return list
 }
 
-// Release forgets the crashes of an item. It returns false if no such item is known.
+// Release drops the crashes of an item. It returns false if no such item is known.
 func (q *Quarantine) Release(id string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -136,7 +136,7 @@ func (q *Quarantine) Release(id string) bool {
 	return true
 }
 
-// enter reports whether an item may run. If the item that it returns is not nil, leave must follow.
+// enter reports whether an item may run. If the item that it returns is not nil, the caller must call leave.
 func (q *Quarantine) enter(job, account string, key any) (_ *Item, admitted bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -76,7 +76,7 @@ type DesiredRoute struct {
 // TargetKind is the kind of a route's target.
 type TargetKind uint8
 
-// The kinds of targets.
+// The target kinds.
 const (
 	TargetBlackhole       TargetKind = iota // the target was deleted, or detached from the VPC
 	TargetInternetGateway                   // an internet gateway that is attached to the VPC

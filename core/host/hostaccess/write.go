@@ -22,7 +22,7 @@ const (
 	maxPadding = 512      // bytes that a record may have besides the fields that this binary would encode
 )
 
-// writeRule authorizes operations on the rows with a prefix. rest is the key without the prefix.
+// writeRule authorizes operations on the rows with the given prefix. rest is the key without the prefix.
 type writeRule struct {
 	prefix string
 	allows func(w *write, op kv.Op, rest string) bool

@@ -69,7 +69,7 @@ type session struct {
 	arn, userID string
 	resolved    *atomic.Pointer[resolvedSession]
 
-	sealedBy keyCheck // the version of the master key
+	sealedBy keyCheck // the master key version
 }
 
 // resolvedSession is a session resolved against one generation of the directory. Requests share it until the directory

@@ -127,9 +127,8 @@ func (si *SignIns) verify(ctx context.Context, f *providerFlow, p *Provider) (*o
 	return id, err
 }
 
-// RolesOfCode exchanges an authorization code, and returns the ARNs of the roles that trust the person, with a token
-// for WithProvider. account is for the audit log; it is also set with an error if the provider has vouched for the
-// person.
+// RolesOfCode exchanges an authorization code, and returns the ARNs of the roles that trust the user, with a token for
+// WithProvider. account is for the audit log; it is also set with an error if the provider has vouched for the user.
 func (si *SignIns) RolesOfCode(
 	ctx context.Context, r ProviderResponse,
 ) (roles []string, token Secret, account string, err error) {

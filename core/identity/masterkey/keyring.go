@@ -38,7 +38,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Row is the row of the control shard with the versions of the master key. It is missing until the first rotation.
+// Row is the row of the control shard with the master key versions. It is missing until the first rotation.
 const Row = "cluster.masterkey"
 
 // The purposes for which keys are encrypted in the row.
@@ -89,7 +89,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Keyring holds the versions of the master key on one node. It is safe for concurrent use.
+// Keyring holds the master key versions on one node. It is safe for concurrent use.
 type Keyring struct {
 	cfg    Config
 	sealer *iam.Sealer

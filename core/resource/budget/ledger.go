@@ -127,7 +127,7 @@ func (l *Ledger) Close() error {
 	return nil
 }
 
-// Used returns how many bytes an account's rows count for.
+// Used returns the bytes charged to an account for its rows.
 func (l *Ledger) Used(ctx context.Context, account string) (int64, error) {
 	if err := l.follower.CatchUp(ctx); err != nil {
 		return 0, controlstore.Failed("budget.Used", err)
@@ -142,8 +142,8 @@ func (l *Ledger) Used(ctx context.Context, account string) (int64, error) {
 	return used, controlstore.Failed("budget.Used", err)
 }
 
-// Total returns how many bytes the rows of all accounts count for, and the part of the account that has most.
-// These are estimates if there are more numerous rows than the Ledger remembers.
+// Total returns the bytes charged to all accounts, and to the largest account. These are estimates if there are more
+// numerous rows than the Ledger caches.
 func (l *Ledger) Total() (all, largest int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -235,8 +235,8 @@ func (l *Ledger) family(key []byte) *family {
 	return &l.usual
 }
 
-// price returns the charge for a row, which is zero if the row counts for no account. known is false if the row should
-// have an owner and has none. same holds the charges for other rows of the same commit.
+// price returns the charge for a row, which is zero if the row is not charged to any account. known is false if the row
+// should have an owner and has none. same holds the charges for other rows of the same commit.
 func (l *Ledger) price(b *book, same map[rowID]charge, f *family, key, value []byte) (c charge, known bool) {
 	if f.Unowned || len(value) == kv.CounterLen { // watchers do not see counters
 		return charge{}, true

@@ -40,9 +40,9 @@ type Product struct {
 	Types map[string]Unit
 	// Each successful API call with the SigV4 signing name Signing counts as one unit of the usage type Calls.
 	Signing, Calls string
-	// Chunked indicates that a call counts for the [Chunks] of its request or its response, whichever is larger.
+	// Chunked indicates that a call is billed by the [Chunks] of its request or its response, whichever is larger.
 	Chunked bool
-	// Actions holds the usage types of single actions, by their names. They take precedence over Calls.
+	// Actions holds the usage types of single actions, by name. They take precedence over Calls.
 	Actions map[string]string
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// RowsOf returns the keys of the rows that belong to an account, in ascending order. So a row comes after its parent.
+// RowsOf returns the row keys that belong to an account, in ascending order. So a row comes after its parent.
 //
 // It seeks directly to the rows whose keys have the account after the prefix. But it must scan every row of a
 // controlstore.Family with an Owner or a Parent, so use it only for rare operator commands.

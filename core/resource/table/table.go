@@ -42,7 +42,7 @@ type Table[T any] struct {
 	NoAuthority bool
 }
 
-// Reader reads a row of the control shard. kv.View implements Reader.
+// Reader reads a control shard row. kv.View implements Reader.
 type Reader interface {
 	Get(key []byte) (kv.Value, error)
 }
@@ -204,7 +204,7 @@ func supersede(b *kv.Batch, n int) {
 	}), later...)
 }
 
-// Range selects records of an account by their names. The zero value selects all.
+// Range selects records of an account by name. The zero value selects all.
 type Range struct {
 	Prefix string
 	From   string // inclusive lower bound on the name

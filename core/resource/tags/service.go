@@ -29,7 +29,7 @@ func NewService(store kv.Store, owners ...Owner) *Service {
 	return &Service{store: store, owners: owners}
 }
 
-// InvalidID is the reason of errors for ids that no owner knows.
+// InvalidID is the error reason for ids that no owner knows.
 const InvalidID errs.Reason = "InvalidID"
 
 // Create adds tags to resources. It replaces the values of keys that they have already.
@@ -133,7 +133,7 @@ func (s *Service) rowOf(v kv.View, account, id string) ([]byte, error) {
 	return nil, errs.New(errs.NotFound, InvalidID, "The ID '%s' is not valid", id[:min(len(id), shown)]).On(id)
 }
 
-// View returns a view of the control shard, for [Of] and [All]. The caller must close it.
+// View returns a control shard view, for [Of] and [All]. The caller must close it.
 func (s *Service) View(ctx context.Context) (kv.View, error) {
 	v, err := s.store.View(ctx, kv.Control)
 	if err != nil {

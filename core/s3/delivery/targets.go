@@ -47,7 +47,7 @@ type Target struct {
 	plain string // account whose replica keys get no account ID prefix; see keyOf
 }
 
-// Limits of targets.
+// Target limits.
 const (
 	maxName = 63
 	maxText = 2048

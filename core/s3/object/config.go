@@ -39,7 +39,7 @@ type Config struct {
 	Blobs  *blobpool.Pool // larger objects
 	IAM    Authority      // authorizes every operation before it reads anything
 	Keys   *kms.Service   // KMS; if nil, only SSE-C is available
-	Quotas *quota.Service // the quotas of accounts; if nil, only buckets have quotas
+	Quotas *quota.Service // the account quotas; if nil, only buckets have quotas
 
 	Closures *closure.Set // closed accounts, whose buckets deny all access; may be nil
 	Cold     cold.Access  // needed once a storage class is mapped to a remote tier
@@ -71,7 +71,7 @@ type Config struct {
 	MinimumTransition string
 	RestoreDelay      time.Duration // time that it takes to restore an archived version
 
-	Ownership   Ownership // ownership of new buckets whose request names none
+	Ownership   Ownership // ownership of new buckets whose request specifies none
 	BlockPublic bool      // enable all four settings of the public access block for new buckets
 
 	Node   string // name of this node in a cluster; empty if no other node uses the metadata store

@@ -12,7 +12,7 @@ import (
 // InventoryName identifies an S3 Inventory configuration.
 type InventoryName struct{ Bucket, ID string }
 
-// InventoryOfRow returns the configuration that a row of the control shard holds, if it holds one.
+// InventoryOfRow returns the configuration that a control shard row holds, if it holds one.
 func InventoryOfRow(row []byte) (_ InventoryName, ok bool) {
 	bucket, k, id := splitConfigEntryKey(row)
 	return InventoryName{bucket, id}, k == NamedInventory

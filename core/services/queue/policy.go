@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Policy is the resource policy of a queue or a topic. The zero value is no policy.
+// Policy is the resource policy of a queue or a topic. The zero value means no policy.
 type Policy struct {
 	Text  string
 	Named map[string]string `json:",omitempty"` // see iam.Service.Named
@@ -129,7 +129,7 @@ func (p *Policy) Edit(label string, g *Grant) (bool, error) {
 		return true, nil
 	}
 	document["Statement"] = statements
-	text, _ := json.Marshal(document) // it was decoded from JSON
+	text, _ := json.Marshal(document) // cannot fail: it was decoded from JSON
 	_, err := parsePolicy(string(text))
 	if err == nil {
 		p.Text = string(text)

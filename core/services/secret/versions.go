@@ -38,7 +38,7 @@ type Version struct {
 // valueName returns a version's row name. The separator is a colon, which names cannot contain.
 func (s *Secret) valueName(id string) string { return s.Name + ":" + id }
 
-// Version returns the version with an ID, or nil.
+// Version returns the version with the given ID, or nil.
 func (s *Secret) Version(id string) *Version {
 	if i := slices.IndexFunc(s.Versions, func(v Version) bool { return v.ID == id }); i >= 0 {
 		return &s.Versions[i]

@@ -232,7 +232,7 @@ func (s *Service) checkUnmanaged(ctx context.Context, st *Stack, v *Version) (ta
 	return cmp.Or(err, taken)
 }
 
-// Execute begins the operation of a change set.
+// Execute starts the operation of a change set.
 func (s *Service) Execute(ctx context.Context, known *Stack, cs *ChangeSet, op Operation) error {
 	op.ChangeSet, op.Role, op.OnFailure = cs.ARN, cs.Role, cmp.Or(cs.OnFailure, op.OnFailure)
 	return s.change(ctx, known, func(tx table.Tx, st *Stack) error {

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Statuses of stacks. Resources have those without ROLLBACK, CLEANUP or REVIEW.
+// Stack statuses. Resources have those without ROLLBACK, CLEANUP or REVIEW.
 const (
 	ReviewInProgress         = "REVIEW_IN_PROGRESS"
 	CreateInProgress         = "CREATE_IN_PROGRESS"

@@ -264,7 +264,7 @@ func (f *filler) stream(
 	})
 }
 
-// install puts the new directories in the place of the old ones.
+// install replaces the old directories with the new ones.
 func (f *filler) install() error {
 	return f.r.within(func() error {
 		for path, isDir := range f.have {

@@ -52,7 +52,7 @@ type Config struct {
 	Accept func(members int) bool
 	// Alone is called with its epoch before a single replica continues alone. It may be nil.
 	Alone  func(epoch uint64)
-	FS     vfs.FS // nil is that of the operating system
+	FS     vfs.FS // nil means the real file system
 	Logger *slog.Logger
 }
 

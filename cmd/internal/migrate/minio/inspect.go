@@ -135,7 +135,7 @@ func (l *Live) parts(ctx context.Context, bucket, key, id string) (parts []migra
 	return parts, err
 }
 
-// directory is a prefix that ends with a slash, and what the listing has shown in it.
+// directory is a prefix that ends with a slash, and the entries listed under it.
 type directory struct {
 	prefix         string
 	objects, below int      // keys directly in the directory, and deeper

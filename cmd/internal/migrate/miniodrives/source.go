@@ -1,4 +1,4 @@
-// Package miniodrives makes the drives of a stopped MinIO a source of a migration.
+// Package miniodrives migrates directly from the drives of a stopped MinIO server.
 //
 // The drives give the same versions, settings and identities as the running server, so either source can continue the
 // work of the other. Package xl reads the drives, and package minio translates the documents.
@@ -21,7 +21,7 @@ import (
 // maxWaiting is the number of bytes that a queued key may keep in memory.
 const maxWaiting = 128 << 10
 
-// Config holds the drives, and what MinIO takes from its environment. Only Drives is required.
+// Config holds the drives, and the settings that MinIO reads from its environment. Only Drives is required.
 type Config struct {
 	Drives                 []string
 	KMSKey                 string // MINIO_KMS_SECRET_KEY
@@ -52,7 +52,7 @@ func (s *Source) ID() string { return s.drives.ID }
 // Close closes the drives.
 func (s *Source) Close() error { return s.drives.Close() }
 
-// reportTo makes run the receiver of the findings about drives and files.
+// reportTo sends findings about drives and files to run.
 func (s *Source) reportTo(run *migrate.Run) {
 	if s.run.CompareAndSwap(nil, run) {
 		for _, reason := range s.drives.Missing {

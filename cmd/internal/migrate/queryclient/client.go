@@ -25,7 +25,7 @@ const (
 	maxListBytes = 64 << 20 // in memory
 )
 
-// Params are the parameters of a request. An empty value is not sent, except that of a tag.
+// Params are the parameters of a request. An empty value is not sent, except for a tag value.
 type Params map[string]string
 
 // Error is an error response from the service.

@@ -129,7 +129,7 @@ func (c *container) checkOrigin(ctx context.Context, h http.Header) error {
 		return err
 	}
 	return c.list(ctx, segments, prefix, false, func(it item) error {
-		if it.Symlink != "" { // which may lead on to any other symlink
+		if it.Symlink != "" { // it may point to any other symlink
 			return fmt.Errorf("its copy would publish the target of the symlink %s", it.Name)
 		}
 		return nil

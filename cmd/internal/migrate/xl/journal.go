@@ -13,7 +13,7 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// Limits of what a drive may claim.
+// Limits on sizes read from a drive, which is untrusted.
 const (
 	maxJournal   = 16 << 20 // bytes of an xl.meta, without its inline data
 	maxKeyMemory = 32 << 20 // bytes that the parsed versions of a key take
@@ -61,7 +61,7 @@ type extent struct {
 	content        []byte // nil if the xl.meta is large
 }
 
-// memory estimates the bytes that the entry takes.
+// memory estimates the memory that the entry uses.
 func (e *entry) memory() int {
 	n := 512 + 48*len(e.parts)
 	for name, value := range e.meta {

@@ -73,7 +73,7 @@ type Config struct {
 // Services are the parts of the control plane of EC2. Close them before their store.
 type Services struct {
 	Records    *records.Store
-	Instances  *compute.Service // and volumes and placement groups
+	Instances  *compute.Service // also manages volumes and placement groups
 	Snapshots  *snapshot.Service
 	Images     *image.Service
 	RecycleBin *recyclebin.Service

@@ -166,7 +166,7 @@ func (b Blob) id(kind ids.Kind) string {
 // Key returns the key of the object that the task writes.
 func (t *Export) Key() string { return t.Prefix + t.ID + "." + cmp.Or(t.Format, "bin") }
 
-// BootFiles returns the kernel and the initrd by their names, as far as there are any.
+// BootFiles returns the kernel and the initrd by name, if any.
 func (src *Source) BootFiles() map[string]*Blob {
 	all := map[string]*Blob{"kernel": &src.Kernel, "initrd": &src.Initrd}
 	maps.DeleteFunc(all, func(_ string, b *Blob) bool { return b.Key == "" })

@@ -174,7 +174,7 @@ type FastRestore struct {
 	Zone        string  `msg:"az"`
 	Host        string  `msg:"ho"`
 	RequestedAt int64   `msg:"cr"`
-	Enabled     int64   `msg:"en,omitempty"` // since when the host has the copy
+	Enabled     int64   `msg:"en,omitempty"` // when the host finished caching the snapshot
 }
 
 // Lock keeps a snapshot from being deleted.

@@ -79,7 +79,7 @@ func routeVolume(key, value []byte, to *share.Routes) error {
 	return err
 }
 
-// HasShare reports whether this node follows only its share of the rows.
+// HasShare reports whether this node replicates only its share of the rows.
 func (s *Store) HasShare() bool { return kv.ShareOf(s.kv) != nil }
 
 // HostView is like View, but the view may contain only the host's share. It is as up to date as any other view, and

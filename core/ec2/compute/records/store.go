@@ -52,7 +52,7 @@ func (s *Store) Network() *network.Service { return s.cfg.Network }
 // Time returns the clock reading to use for expiring data or locks; see [kv.TimeOf].
 func (s *Store) Time() kv.Time { return kv.TimeOf(s.kv) }
 
-// Quotas returns the quotas of accounts.
+// Quotas returns the account quotas.
 func (s *Store) Quotas() *quota.Service { return s.cfg.Quotas }
 
 // Update calls plan with a snapshot and an empty batch, and commits the batch, as [controlstore.UpdateView] describes:

@@ -14,7 +14,7 @@ import (
 
 // Sharing is a change to a snapshot's permissions.
 type Sharing struct {
-	Reset          bool // nobody but the owner
+	Reset          bool // remove all permissions except the owner's
 	Public         *bool
 	Share, Unshare []string // accounts
 }

@@ -39,7 +39,7 @@ type Service struct {
 	scratch   *diskfile.Scratch
 	regions   *region.Service
 	log       *slog.Logger
-	raising   singleflight.Group // by snapshot; see chargeBlock
+	raising   singleflight.Group // keyed by snapshot; see chargeBlock
 	// concurrency slots for copies that move data, whether a call or a controller makes them
 	copying *controller.Turns
 

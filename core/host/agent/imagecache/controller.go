@@ -105,7 +105,7 @@ func New(cfg Config) *Controller {
 	return c
 }
 
-// Run works until ctx is done.
+// Run does the background work until ctx is done.
 func (c *Controller) Run(ctx context.Context) {
 	controller.RunTogether(ctx, c.warmImages, c.fastRestores, c.copies)
 }
@@ -128,7 +128,7 @@ func (c *Controller) Changed(id ImageID, record []byte) {
 // FastRestoresChanged schedules a check of the local copies of snapshots with fast restore.
 func (c *Controller) FastRestoresChanged() { c.fastRestores.AddNow(controller.Singleton{}) }
 
-// RecordDeleted indicates that an image or a fast restore was deleted.
+// RecordDeleted signals that an image or a fast restore was deleted.
 func (c *Controller) RecordDeleted() { c.deleted.Store(true) }
 
 // EnqueueAll enqueues the fast restores, and the images that are warm or are to be warmed. Only an urgent call, which

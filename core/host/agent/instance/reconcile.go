@@ -307,7 +307,7 @@ func (c *Controller) reboot(ctx context.Context, i *records.Instance) error {
 			return err
 		})
 	if dropped {
-		return nil // the change of the row causes another call of reconcile
+		return nil // the change of the row triggers another reconcile of reconcile
 	}
 	if err != nil {
 		return err

@@ -248,7 +248,7 @@ func (w *Worker) locate(ctx context.Context, b *Bucket, r *bucketconfig.Replicat
 	return to, nil
 }
 
-// hasTarget reports whether the account of a bucket may replicate to the target with a name.
+// hasTarget reports whether the account of a bucket may replicate to the target with the given name.
 func (w *Worker) hasTarget(ctx context.Context, b *Bucket, name string) (bool, error) {
 	if w.cfg.Remote == nil {
 		return false, nil

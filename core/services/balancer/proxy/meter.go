@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Counter is something that a proxy counts.
+// Counter identifies one of a proxy's counters.
 type Counter int
 
 // The counters. New ones go at the end, because a server also reads the proxy of an earlier version.

@@ -25,7 +25,7 @@ const (
 var errTooMuch = errs.New(errs.Limit, "LimitExceededException",
 	"Too many events have about the same time. Select fewer log streams.")
 
-// Position orders the events of a group. As a bound, it lies just before its event.
+// Position orders the events of a group. When used as a range bound, it points just before its event.
 type Position struct{ Time, Stream, Number int64 }
 
 // Compare is like cmp.Compare.

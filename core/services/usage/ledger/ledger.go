@@ -45,7 +45,7 @@ var Quota = quota.Define(quota.Spec{Name: "usage-bytes", Default: 1 << 30})
 // Ledger stores hourly usage per resource. All fields are required. It keeps no state in memory, so any number of
 // processes may use it at once. A call that loses a race returns kv.ErrConditionFailed.
 type Ledger struct {
-	Store  kv.Store // with the control shard and the index shards
+	Store  kv.Store // must have the control shard and the index shards
 	Meters []meter.Meter
 	Stocks map[string]meter.Locate // keyed by service
 	Limit  func(account string) int64

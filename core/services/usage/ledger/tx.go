@@ -169,7 +169,7 @@ func load[T any, P interface {
 	return record, revision != 0
 }
 
-// charge counts bytes for the quota of an account, unless they do not fit.
+// charge charges bytes to an account's quota, unless they do not fit.
 func (t *tx) charge(account string, day int64, bytes int) (fits bool) {
 	key := append(monthKey(bytesPrefix, day), account...)
 	used, known := t.used[string(key)]
