@@ -12,9 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// absent represents an AWS service that this server lacks. It refuses every request in the service's own protocol.
-// Otherwise the client would get an error of EC2 or S3, which it cannot read.
-type absent struct {
+// unsupportedService represents an AWS service that this server lacks. It refuses every request in the service's own
+// protocol. Otherwise the client would get an error of EC2 or S3, which it cannot read.
+type unsupportedService struct {
 	name string
 	json bool // REST JSON or CBOR, instead of Query or REST XML
 }
@@ -25,11 +25,11 @@ func absentXMLService(fctx *fasthttp.RequestCtx, name string) Service {
 	switch name {
 	case "cloudfront", "rds", "elasticache", "redshift", "elasticbeanstalk":
 		if len(fctx.Request.Header.Peek("X-Amz-Target")) == 0 {
-			return absent{name: name}
+			return unsupportedService{name: name}
 		}
 	case "ses", "email", "sdb", "cloudsearch", "importexport": // newer APIs with these names have other paths
 		if len(fctx.Path()) == 1 && len(fctx.Request.Header.Peek("X-Amz-Target")) == 0 {
-			return absent{name: name}
+			return unsupportedService{name: name}
 		}
 	}
 	return nil
@@ -42,16 +42,16 @@ func absentOrS3(name string) Service {
 	case "", "s3express", "s3-outposts", "s3-object-lambda": // their clients can read the S3 errors
 		return nil
 	}
-	return absent{name: strings.ToValidUTF8(errs.Clip(name), "?"), json: true}
+	return unsupportedService{name: strings.ToValidUTF8(errs.Clip(name), "?"), json: true}
 }
 
-func (a absent) Route() Route                                       { return Route{} }
-func (a absent) Handle(fctx *fasthttp.RequestCtx, _ []byte, _ bool) { a.refuse(fctx) }
-func (a absent) Throttle(fctx *fasthttp.RequestCtx)                 { a.refuse(fctx) }
-func (a absent) Forbid(fctx *fasthttp.RequestCtx, _ string)         { a.refuse(fctx) }
-func (a absent) Unavailable(fctx *fasthttp.RequestCtx, _ string)    { a.refuse(fctx) }
+func (a unsupportedService) Route() Route                                       { return Route{} }
+func (a unsupportedService) Handle(fctx *fasthttp.RequestCtx, _ []byte, _ bool) { a.refuse(fctx) }
+func (a unsupportedService) Throttle(fctx *fasthttp.RequestCtx)                 { a.refuse(fctx) }
+func (a unsupportedService) Forbid(fctx *fasthttp.RequestCtx, _ string)         { a.refuse(fctx) }
+func (a unsupportedService) Unavailable(fctx *fasthttp.RequestCtx, _ string)    { a.refuse(fctx) }
 
-func (a absent) refuse(fctx *fasthttp.RequestCtx) {
+func (a unsupportedService) refuse(fctx *fasthttp.RequestCtx) {
 	id, message := uuid.NewString(), "This server does not support the service "+a.name+"."
 	fctx.SetStatusCode(fasthttp.StatusBadRequest)
 	fctx.Response.Header.Set("x-amzn-RequestId", id)

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 )
 
-// usualBody is the maximum size of a request body in bytes, as in AWS, unless the route has its own.
-const usualBody = 1 << 20
+// defaultMaxBody is the maximum size of a request body in bytes, as in AWS, unless the route has its own.
+const defaultMaxBody = 1 << 20
 
 // errBusy means that requests of unauthenticated callers use too much memory.
 var errBusy = errors.New("awshttp: too many requests are being read")

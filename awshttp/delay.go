@@ -11,8 +11,8 @@ const (
 	// OneRead is how many bytes a Go client reads from a connection at once. It receives smaller responses completely,
 	// so the problem that DelayResponse describes cannot affect them.
 	OneRead = 3 << 10
-	// leastAge is the minimum time between a request and a larger response.
-	leastAge = 4 * time.Millisecond
+	// minResponseDelay is the minimum time between a request and a larger response.
+	minResponseDelay = 4 * time.Millisecond
 )
 
 // DelayResponse delays large responses to POST requests, because the AWS SDK for Go v2 has a race. It closes the
@@ -26,7 +26,7 @@ func DelayResponse(fctx *fasthttp.RequestCtx, start time.Time) {
 	if !fctx.IsPost() || len(fctx.Response.Body()) <= OneRead || !MayBeGoSDK(fctx.UserAgent()) {
 		return
 	}
-	if wait := leastAge - time.Since(start); wait > 0 {
+	if wait := minResponseDelay - time.Since(start); wait > 0 {
 		time.Sleep(wait)
 	}
 }

@@ -28,7 +28,7 @@ type Event struct {
 	BytesOut  int64
 	Start     time.Time
 	Duration  time.Duration
-	Cut       bool  // the server failed after it had sent the status, so the response is incomplete
+	Truncated bool  // the server failed after it had sent the status, so the response is incomplete
 	Err       error // the cause of a server error, or of a connection that the client closed during the response
 	PartErr   error // the cause of a server error for one item of a request that has succeeded
 

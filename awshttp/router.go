@@ -174,7 +174,7 @@ func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 		r.pass(fctx, s, nil, false) // refuses the unknown access key, so the body need not be read
 		return
 	}
-	body, tooLarge, err := readBody(fctx, cmp.Or(s.Route().MaxBody, usualBody))
+	body, tooLarge, err := readBody(fctx, cmp.Or(s.Route().MaxBody, defaultMaxBody))
 	incomplete := tooLarge || err != nil
 	if incomplete {
 		httpd.WillClose(fctx)
@@ -184,7 +184,7 @@ func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 		return
 	}
 	if byForm {
-		s = lookUp(r.byVersion, formVersion(body))
+		s = lookup(r.byVersion, formVersion(body))
 	} else if r.versioned[s] {
 		other := r.byVersion[cmp.Or(string(fctx.QueryArgs().Peek("Version")), formVersion(body))]
 		if other != nil && other.Route().SigningName == s.Route().SigningName {
@@ -226,13 +226,13 @@ func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 	if target := fctx.Request.Header.Peek("X-Amz-Target"); fctx.IsPost() && len(target) > 0 {
 		target = target[:max(0, bytes.LastIndexByte(target, '.'))]
 		// some clients put a namespace first
-		return lookUp(r.byTarget, string(target[bytes.LastIndexByte(target, '.')+1:])), false
+		return lookup(r.byTarget, string(target[bytes.LastIndexByte(target, '.')+1:])), false
 	}
 	if raw := fctx.URI().QueryString(); bytes.Contains(raw, []byte("Action=")) && fctx.QueryArgs().Has("Action") {
 		if s := r.byLink[string(fctx.QueryArgs().Peek("Action"))]; s != nil {
 			return s, false
 		}
-		return lookUp(r.byVersion, string(fctx.QueryArgs().Peek("Version"))), false
+		return lookup(r.byVersion, string(fctx.QueryArgs().Peek("Version"))), false
 	}
 	if fctx.IsPost() &&
 		bytes.HasPrefix(fctx.Request.Header.ContentType(), []byte("application/x-www-form-urlencoded")) {
@@ -241,7 +241,7 @@ func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 	return absentOrS3(name), false
 }
 
-func lookUp(table map[string]Service, key string) Service {
+func lookup(table map[string]Service, key string) Service {
 	if s := table[key]; s != nil {
 		return s
 	}

@@ -144,7 +144,7 @@ func TestVersionOfAFormNamesTheService(t *testing.T) {
 		"Action=DescribeInstances":                    "ec2",
 		"":                                            "ec2",
 	} {
-		if got := lookUp(r.byVersion, formVersion([]byte(body))).Route().SigningName; got != want {
+		if got := lookup(r.byVersion, formVersion([]byte(body))).Route().SigningName; got != want {
 			t.Errorf("the form %q goes to %s, want %s", body, got, want)
 		}
 	}

@@ -40,7 +40,7 @@ func (s *Server) copiedTags(ctx context.Context, c *Call, copies bool, resourceT
 // decide evaluates the IAM policies for a call. requested holds the tags for new resources, by resource type.
 func (s *Server) decide(ctx context.Context, c *Call, requested map[string][]tags.Tag) error {
 	caller := s.caller(c)
-	// For the operator's account, see decidePublishing.
+	// For the operator's account, see authorizePublishing.
 	if c.Who.Unrestricted() && !((c.Origin.Guest || c.Origin.Exposed) && s.inOperatorAccount(c)) {
 		return s.cfg.Policy.Authorize(ctx, caller, c.Action)
 	}
@@ -77,7 +77,7 @@ func (s *Server) decide(ctx context.Context, c *Call, requested map[string][]tag
 		if err := s.cfg.Policy.Authorize(ctx, caller, c.Action, r); err != nil {
 			return err
 		}
-		if err := s.decidePublishing(ctx, c, r); err != nil {
+		if err := s.authorizePublishing(ctx, c, r); err != nil {
 			return err
 		}
 	}
@@ -89,8 +89,9 @@ func (s *Server) caller(c *Call) ec2policy.Caller {
 	return ec2policy.Caller{Principal: c.Who, Keys: c.ConditionKeys(s.cfg.Region), Action: c.Action}
 }
 
-// mayAlso returns an error unless the caller is allowed an additional action that the call performs on a resource.
-func (s *Server) mayAlso(ctx context.Context, c *Call, action, resourceType, id string) error {
+// authorizeAlso returns an error unless the caller is allowed an additional action that the call performs on a
+// resource.
+func (s *Server) authorizeAlso(ctx context.Context, c *Call, action, resourceType, id string) error {
 	resources := []ec2policy.Resource{{Type: resourceType, ID: id}}
 	if err := s.cfg.Policy.Describe(ctx, c.Account(), resources); err != nil {
 		return err
@@ -102,7 +103,7 @@ func (s *Server) mayAlso(ctx context.Context, c *Call, action, resourceType, id 
 // Deny might not match, and the action might then read the resource after all.
 func (c *Call) found(err error) bool {
 	if _, refusal := errors.AsType[*queryerr.Error](err); !refusal {
-		c.unread = cmp.Or(c.unread, ec2policy.StoreFailure(err))
+		c.readErr = cmp.Or(c.readErr, ec2policy.StoreFailure(err))
 	}
 	return err == nil
 }
@@ -182,5 +183,5 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2
 	for i := required; i < len(out); i++ {
 		out[i].DenyOnly = required > 0 // some Allow is always needed
 	}
-	return out, c.unread
+	return out, c.readErr
 }

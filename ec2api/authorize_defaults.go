@@ -29,7 +29,7 @@ func (s *Server) impliedResources(ctx context.Context, c *Call, add func(kind, i
 		}
 		v, err := s.cfg.Compute.Volume(ctx, c.Account(), c.first("VolumeId"))
 		if err != nil {
-			return unlessAbsent(err)
+			return ignoreNotFound(err)
 		}
 		for _, id := range append(nonEmpty(v.Instance), v.OtherInstances...) {
 			add("instance", id)

@@ -53,7 +53,7 @@ func (s *Server) addSnapshotSourceKeys(ctx context.Context, c *Call, r ec2policy
 		}
 	}
 	if r.ID != ec2policy.Any {
-		return c.unread
+		return c.readErr
 	}
 	if source := c.first("SourceSnapshotId"); source != "" {
 		r.Keys.Set("parentsnapshot", s.cfg.Policy.ARN("", "snapshot", source))
@@ -74,7 +74,7 @@ func (s *Server) addSnapshotSourceKeys(ctx context.Context, c *Call, r ec2policy
 	slices.Sort(sizes)
 	r.Keys.Set("parentvolume", parents...)
 	r.Keys.Set("volumesize", slices.Compact(sizes)...)
-	return c.unread
+	return c.readErr
 }
 
 // listedZones returns the zones that a request for fast restore lists by name or by ID. The handler refuses others.
@@ -92,7 +92,7 @@ func (s *Server) listedZones(c *Call) (listed []string) {
 func (s *Server) snapshotVolumes(ctx context.Context, c *Call, add func(kind, id string)) error {
 	i, err := s.cfg.Compute.Instance(ctx, c.Account(), c.first("InstanceSpecification.InstanceId", "InstanceId"))
 	if err != nil {
-		return unlessAbsent(err)
+		return ignoreNotFound(err)
 	}
 	for _, d := range i.Disks {
 		add("volume", d.Volume)
@@ -100,7 +100,7 @@ func (s *Server) snapshotVolumes(ctx context.Context, c *Call, add func(kind, id
 	return nil
 }
 
-func unlessAbsent(err error) error {
+func ignoreNotFound(err error) error {
 	if errs.KindOf(err) == errs.NotFound {
 		return nil
 	}

@@ -19,9 +19,9 @@ func (s *Server) inOperatorAccount(c *Call) bool {
 	return root.Principal.AccountID == c.Account()
 }
 
-// decidePublishing returns an error if the call may change the value of a public parameter through one of its
+// authorizePublishing returns an error if the call may change the value of a public parameter through one of its
 // resources, and the caller may not publish.
-func (s *Server) decidePublishing(ctx context.Context, c *Call, r ec2policy.Resource) error {
+func (s *Server) authorizePublishing(ctx context.Context, c *Call, r ec2policy.Resource) error {
 	if r.Type != "image" || !s.inOperatorAccount(c) {
 		return nil
 	}

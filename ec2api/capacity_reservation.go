@@ -22,7 +22,7 @@ const linuxPlatform = "Linux/UNIX"
 func (c *Call) encodeCapacityReservation(r *records.CapacityReservation, t tags.Set) *model.CapacityReservation {
 	out := &model.CapacityReservation{
 		CapacityReservationArn: new(c.srv.cfg.Policy.ARN(c.Account(), "capacity-reservation", r.ID)),
-		CapacityReservationId:  &r.ID, OwnerId: new(c.Account()), State: &r.State, Tags: allTags(t),
+		CapacityReservationId:  &r.ID, OwnerId: new(c.Account()), State: &r.State, Tags: encodeTagsNonNil(t),
 		AvailabilityZone: &r.Zone, AvailabilityZoneId: new(c.srv.network.ZoneID(r.Zone)), InstanceType: &r.Type,
 		InstancePlatform: new(linuxPlatform), Tenancy: new("default"), ReservationType: new("default"),
 		TotalInstanceCount: &r.Count, AvailableInstanceCount: new(len(r.Free)), InstanceMatchCriteria: new("open"),

@@ -30,7 +30,7 @@
 // list is an empty element. Top-level lists are always sent, as in AWS.
 //
 // For every action, the following is done before its handler is called: required parameters, enumerations, numeric
-// limits and unknown parameters are checked, and ec2:Action is authorized on the resources in [aboutResources]. DryRun
+// limits and unknown parameters are checked, and ec2:Action is authorized on the resources in [actionResources]. DryRun
 // is handled as well. Only a launch is authorized later, by package core/ec2/launch, once its template and defaults are
 // resolved.
 //

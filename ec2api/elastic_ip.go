@@ -37,7 +37,7 @@ var addressFilters = filter.Set[model.Address]{
 
 // allocation returns the ID of the Elastic IP address that a request specifies by allocation ID or by address.
 func (s *Server) allocation(ctx context.Context, c *Call, allocation, public *string) (string, error) {
-	if err := s.ensure(ctx, c); err != nil {
+	if err := s.ensureDefaultVPC(ctx, c); err != nil {
 		return "", err
 	}
 	switch {
@@ -118,7 +118,7 @@ func (s *Server) associateAddress(
 func (s *Server) describeAddresses(
 	ctx context.Context, c *Call, in *model.DescribeAddressesRequest,
 ) (*model.DescribeAddressesResult, error) {
-	tagged, err := s.described(ctx, c, ids.Allocation)
+	tagged, err := s.prepareDescribe(ctx, c, ids.Allocation)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (s *Server) describeAddresses(
 func (s *Server) describeAddressesAttribute(
 	ctx context.Context, c *Call, in *model.DescribeAddressesAttributeRequest,
 ) (*model.DescribeAddressesAttributeResult, error) {
-	if err := s.ensure(ctx, c); err != nil {
+	if err := s.ensureDefaultVPC(ctx, c); err != nil {
 		return nil, err
 	}
 	all := []model.AddressAttribute{}

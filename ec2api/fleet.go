@@ -35,7 +35,7 @@ func (s *Server) createFleet(
 		return nil, err
 	}
 	if opt.Value(in.Type) != instant {
-		id, err := s.createLastingFleet(ctx, c, ids.Fleet, spec, fleetTagKinds...)
+		id, err := s.createPersistentFleet(ctx, c, ids.Fleet, spec, fleetTagKinds...)
 		return &model.CreateFleetResult{FleetId: id}, err
 	}
 	launched, err := s.cfg.Fleets.RunInstant(ctx, launch.FleetRequest{

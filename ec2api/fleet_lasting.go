@@ -23,7 +23,7 @@ import (
 // This file implements persistent EC2 Fleets (types request and maintain), and the code that they share with Spot
 // Fleets.
 
-func (s *Server) createLastingFleet(
+func (s *Server) createPersistentFleet(
 	ctx context.Context, c *Call, kind ids.Kind, spec fleet.Spec, taggable ...string,
 ) (*string, error) {
 	set, err := newTags(ctx, c.common.TagSpecifications, kind.Names().Type, taggable...)
@@ -38,8 +38,8 @@ func (s *Server) createLastingFleet(
 	return &made[0], nil
 }
 
-// lastingFleet returns a persistent fleet (type request or maintain). It returns an error for an instant fleet.
-func (s *Server) lastingFleet(ctx context.Context, c *Call, kind ids.Kind, id string) (*fleet.Fleet, error) {
+// persistentFleet returns a persistent fleet (type request or maintain). It returns an error for an instant fleet.
+func (s *Server) persistentFleet(ctx context.Context, c *Call, kind ids.Kind, id string) (*fleet.Fleet, error) {
 	if err := ids.Require(kind, id); err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func endedState(ended string, hasInstances, terminating bool) string {
 	return ended + "_running"
 }
 
-func encodeLastingFleet(f *fleet.Fleet) (out model.FleetData, _ error) {
+func encodePersistentFleet(f *fleet.Fleet) (out model.FleetData, _ error) {
 	in, err := decodeParams[model.CreateFleetRequest](launch.Parameters{
 		"Type": maintain, "ExcessCapacityTerminationPolicy": "termination", "ReplaceUnhealthyInstances": "false",
 		"TerminateInstancesWithExpiration": "false", "TargetCapacitySpecification.DefaultTargetCapacityType": onDemand,
@@ -136,7 +136,7 @@ const (
 func (s *Server) modifyFleet(
 	ctx context.Context, c *Call, in *model.ModifyFleetRequest,
 ) (*model.ModifyFleetResult, error) {
-	err := s.modifyLastingFleet(ctx, c, ids.Fleet, *in.FleetId, func(p launch.Parameters) (fleet.Spec, error) {
+	err := s.modifyPersistentFleet(ctx, c, ids.Fleet, *in.FleetId, func(p launch.Parameters) (fleet.Spec, error) {
 		// Shrink the On-Demand and Spot capacities that the request omits to fit the new total.
 		if t := in.TargetCapacitySpecification; t != nil {
 			rest := *t.TotalTargetCapacity - opt.Value(t.OnDemandTargetCapacity) - opt.Value(t.SpotTargetCapacity)
@@ -151,11 +151,11 @@ func (s *Server) modifyFleet(
 	return &model.ModifyFleetResult{Return: new(true)}, err
 }
 
-// modifyLastingFleet merges the parameters of a call over those that a fleet was requested with.
-func (s *Server) modifyLastingFleet(
+// modifyPersistentFleet merges the parameters of a call over those that a fleet was requested with.
+func (s *Server) modifyPersistentFleet(
 	ctx context.Context, c *Call, kind ids.Kind, id string, decode func(launch.Parameters) (fleet.Spec, error),
 ) error {
-	if _, err := s.lastingFleet(ctx, c, kind, id); err != nil {
+	if _, err := s.persistentFleet(ctx, c, kind, id); err != nil {
 		return err
 	}
 	change := c.params()
@@ -180,7 +180,7 @@ func (s *Server) describeFleetInstances(
 func (s *Server) activeInstances(
 	ctx context.Context, c *Call, kind ids.Kind, id string,
 ) ([]model.ActiveInstance, *string, error) {
-	f, err := s.lastingFleet(ctx, c, kind, id)
+	f, err := s.persistentFleet(ctx, c, kind, id)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -224,7 +224,7 @@ func (s *Server) describeFleetHistory(
 func (s *Server) fleetHistory(
 	ctx context.Context, c *Call, kind ids.Kind, id string, start time.Time,
 ) ([]model.HistoryRecord, *string, error) {
-	f, err := s.lastingFleet(ctx, c, kind, id)
+	f, err := s.persistentFleet(ctx, c, kind, id)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -61,7 +61,7 @@ func (s *Server) fleet(ctx context.Context, c *Call, id string) (out model.Fleet
 		for _, m := range lasting.Members {
 			alive = append(alive, m.ID)
 		}
-		out, err = encodeLastingFleet(lasting)
+		out, err = encodePersistentFleet(lasting)
 		return out, alive, err
 	} else if errs.KindOf(err) != errs.NotFound {
 		return out, nil, err
@@ -105,7 +105,7 @@ func (s *Server) describeFleets(
 	ctx context.Context, c *Call, in *model.DescribeFleetsRequest,
 ) (*model.DescribeFleetsResult, error) {
 	l := listing[model.FleetData]{
-		source: fleetSource(ctx, s, c, ids.Fleet, encodeLastingFleet), kind: ids.Fleet, asked: in.FleetIds,
+		source: fleetSource(ctx, s, c, ids.Fleet, encodePersistentFleet), kind: ids.Fleet, asked: in.FleetIds,
 		filters: fleetFilters, id: func(f *model.FleetData) string { return *f.FleetId },
 	}
 	l.source.find = findEach(func(id string) (model.FleetData, error) {
@@ -182,7 +182,7 @@ func (s *Server) terminateFor(ctx context.Context, c *Call, instances []string) 
 		return nil
 	}
 	for _, id := range instances {
-		if err := s.mayAlso(ctx, c, "TerminateInstances", "instance", id); err != nil {
+		if err := s.authorizeAlso(ctx, c, "TerminateInstances", "instance", id); err != nil {
 			return err
 		}
 	}

@@ -25,7 +25,7 @@ func encodeFlowLog(l *network.FlowLog, t tags.Set) model.FlowLog {
 		FlowLogId: &l.ID, ResourceId: &l.Resource, CreationTime: &l.Created, FlowLogStatus: new("ACTIVE"),
 		DeliverLogsStatus: &status, DeliverLogsErrorMessage: optional(l.Failure), TrafficType: &c.Traffic,
 		LogDestinationType: new("s3"), LogDestination: optional(c.Destination), LogFormat: &c.Format,
-		MaxAggregationInterval: &c.Interval, Tags: allTags(t),
+		MaxAggregationInterval: &c.Interval, Tags: encodeTagsNonNil(t),
 		DestinationOptions: &model.DestinationOptionsResponse{
 			FileFormat: new("plain-text"), HiveCompatiblePartitions: &c.Hive, PerHourPartition: &c.Hourly,
 		},
@@ -118,7 +118,7 @@ func (s *Server) deleteFlowLogs(
 func (s *Server) describeFlowLogs(
 	ctx context.Context, c *Call, in *model.DescribeFlowLogsRequest,
 ) (*model.DescribeFlowLogsResult, error) {
-	tagged, err := s.described(ctx, c, ids.FlowLog)
+	tagged, err := s.prepareDescribe(ctx, c, ids.FlowLog)
 	if err != nil {
 		return nil, err
 	}

@@ -255,7 +255,7 @@ func (s *Server) deregisterImage(
 		return out, s.cfg.Images.Deregister(ctx, c.Account(), id)
 	}
 	results, err := s.cfg.Images.DeregisterWithSnapshots(ctx, c.Account(), id, func(snapshot string) error {
-		return s.mayAlso(ctx, c, "DeleteSnapshot", "snapshot", snapshot)
+		return s.authorizeAlso(ctx, c, "DeleteSnapshot", "snapshot", snapshot)
 	})
 	for _, snapshot := range slices.Sorted(maps.Keys(results)) {
 		code := "missing-permissions"

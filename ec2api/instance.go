@@ -21,9 +21,9 @@ type instanceView struct {
 	core   *records.Instance
 	tagged tags.Set
 
-	net   []*network.Interface // nil until first used
-	made  *model.Instance
-	named map[string]string
+	net     []*network.Interface // nil until first used
+	encoded *model.Instance
+	named   map[string]string
 }
 
 // interfaces returns the network interfaces of the instance. They are read once. A terminated instance has none, as in
@@ -56,10 +56,10 @@ func (i *instanceView) tags() map[string]string {
 
 // form returns the instance's API representation, building it on first use.
 func (i *instanceView) form() *model.Instance {
-	if i.made == nil {
+	if i.encoded == nil {
 		i.call.makeForm(i)
 	}
-	return i.made
+	return i.encoded
 }
 
 // encodeInstance converts an instance to its API representation.
@@ -90,7 +90,7 @@ func anyInstance() *model.Instance {
 // so callers must not write through its pointers.
 func (c *Call) makeForm(shown *instanceView) {
 	i, f := shown.core, new(*c.srv.anyInstance)
-	shown.made = f
+	shown.encoded = f
 	f.AmiLaunchIndex, f.ImageId, f.InstanceId, f.InstanceType, f.KeyName =
 		&i.LaunchIndex, &i.Image, &i.ID, &i.Type, opt.NonZero(i.KeyName)
 	f.Architecture, f.ClientToken, f.EbsOptimized, f.RootDeviceName =
@@ -126,7 +126,7 @@ func (c *Call) makeForm(shown *instanceView) {
 
 // addNetwork adds the network interfaces and addresses to an instance's API representation.
 func (c *Call) addNetwork(shown *instanceView) {
-	i, out := shown.core, shown.made
+	i, out := shown.core, shown.encoded
 	out.SubnetId, out.VpcId = opt.NonZero(i.Subnet), opt.NonZero(i.VPC)
 	out.PrivateIpAddress = opt.NonZero(i.PrivateIP)
 	for n, e := range shown.interfaces() {
@@ -367,7 +367,7 @@ func (s *Server) instanceSource(ctx context.Context, c *Call) *source[instanceVi
 	}
 	one := func(id string) []string { return []string{id} }
 	ofGroup := func(id string) []string {
-		return c.nets.Holders(c.nets.InterfaceIDs(network.InGroup, id)...)
+		return c.nets.AttachedInstances(c.nets.InterfaceIDs(network.InGroup, id)...)
 	}
 	return &source[instanceView]{
 		walk: func(after string, yield func(instanceView) bool) error {
@@ -379,7 +379,7 @@ func (s *Server) instanceSource(ctx context.Context, c *Call) *source[instanceVi
 		selective: s.selective(ctx, c, ids.Instance),
 		candidates: map[string]func(string) []string{
 			"instance-id": one, "instance.group-id": ofGroup, "network-interface.group-id": ofGroup,
-			"network-interface.network-interface-id": func(id string) []string { return c.nets.Holders(id) },
+			"network-interface.network-interface-id": func(id string) []string { return c.nets.AttachedInstances(id) },
 		},
 	}
 }

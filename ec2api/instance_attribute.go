@@ -87,7 +87,7 @@ func (s *Server) modifyInstanceAttribute(
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
-	if err := nameAttribute(in); err != nil {
+	if err := normalizeAttribute(in); err != nil {
 		return nil, err
 	}
 	var change compute.InstanceChange
@@ -141,8 +141,9 @@ func (s *Server) modifyInstanceAttribute(
 	return &model.Done{}, err
 }
 
-// nameAttribute normalizes a request of the form Attribute=name&Value=value by setting the attribute's dedicated field.
-func nameAttribute(in *model.ModifyInstanceAttributeRequest) error {
+// normalizeAttribute normalizes a request of the form Attribute=name&Value=value by setting the attribute's dedicated
+// field.
+func normalizeAttribute(in *model.ModifyInstanceAttributeRequest) error {
 	if in.Attribute == nil || in.Value == nil {
 		return nil
 	}
@@ -323,7 +324,7 @@ func (s *Server) modifyInstanceCreditSpecification(
 				model.SuccessfulInstanceCreditSpecificationItem{InstanceId: spec.InstanceId})
 			continue
 		}
-		if !ofOneInstance(err) {
+		if !isPerInstanceError(err) {
 			return nil, err
 		}
 		e := queryerr.From(err)
@@ -336,9 +337,9 @@ func (s *Server) modifyInstanceCreditSpecification(
 	return out, nil
 }
 
-// ofOneInstance reports whether an error concerns one instance, so that the response can list it next to the successful
-// instances. Other errors fail the whole request.
-func ofOneInstance(err error) bool {
+// isPerInstanceError reports whether an error concerns one instance, so that the response can list it next to the
+// successful instances. Other errors fail the whole request.
+func isPerInstanceError(err error) bool {
 	var own *queryerr.Error
 	if errors.As(err, &own) {
 		return own.Code == "InvalidInstanceID.Malformed"

@@ -142,11 +142,11 @@ var instanceFilters = filter.Set[instanceView]{
 		},
 		"state-reason-code":    func(i *instanceView) []string { return nonEmpty(i.core.Reason.Code) },
 		"state-reason-message": func(i *instanceView) []string { return nonEmpty(i.core.Reason.Message) },
-		"subnet-id":            func(i *instanceView) []string { return i.unlessGone(i.core.Subnet) },
+		"subnet-id":            func(i *instanceView) []string { return i.unlessTerminated(i.core.Subnet) },
 		"usage-operation-update-time": func(i *instanceView) []string {
 			return []string{formatTime(records.Time(i.core.Created))}
 		},
-		"vpc-id": func(i *instanceView) []string { return i.unlessGone(i.core.VPC) },
+		"vpc-id": func(i *instanceView) []string { return i.unlessTerminated(i.core.VPC) },
 
 		"metadata-options.http-endpoint": func(i *instanceView) []string {
 			return []string{i.core.Metadata.Endpoint}
@@ -356,8 +356,8 @@ func nonEmpty(s string) []string {
 	return []string{s}
 }
 
-// unlessGone returns value as a filter value, or nothing if the instance is terminated.
-func (i *instanceView) unlessGone(value string) []string {
+// unlessTerminated returns value as a filter value, or nothing if the instance is terminated.
+func (i *instanceView) unlessTerminated(value string) []string {
 	if i.core.State == records.Terminated {
 		return nil
 	}

@@ -29,7 +29,7 @@ func (s *Server) startInstances(
 	if err != nil {
 		return nil, err
 	}
-	return &model.StartInstancesResult{StartingInstances: encodeMoves(moves)}, nil
+	return &model.StartInstancesResult{StartingInstances: encodeStateChanges(moves)}, nil
 }
 
 // stopInstances stops instances. They keep their disks and private addresses.
@@ -41,17 +41,17 @@ func (s *Server) stopInstances(
 	}
 	if opt.Value(in.Hibernate) {
 		moves, err := s.cfg.Compute.Hibernate(ctx, c.Account(), in.InstanceIds)
-		return &model.StopInstancesResult{StoppingInstances: encodeMoves(moves)}, err
+		return &model.StopInstancesResult{StoppingInstances: encodeStateChanges(moves)}, err
 	}
 	if opt.Value(in.Force) && !opt.Value(in.SkipOsShutdown) {
 		moves, err := s.cfg.Compute.ForceStop(ctx, c.Account(), in.InstanceIds)
-		return &model.StopInstancesResult{StoppingInstances: encodeMoves(moves)}, err
+		return &model.StopInstancesResult{StoppingInstances: encodeStateChanges(moves)}, err
 	}
 	moves, err := s.cfg.Compute.Stop(ctx, c.Account(), in.InstanceIds, opt.Value(in.SkipOsShutdown))
 	if err != nil {
 		return nil, err
 	}
-	return &model.StopInstancesResult{StoppingInstances: encodeMoves(moves)}, nil
+	return &model.StopInstancesResult{StoppingInstances: encodeStateChanges(moves)}, nil
 }
 
 // rebootInstances requests a reboot of the guests.
@@ -77,7 +77,7 @@ func (s *Server) terminateInstances(
 	if err != nil {
 		return nil, err
 	}
-	return &model.TerminateInstancesResult{TerminatingInstances: encodeMoves(moves)}, nil
+	return &model.TerminateInstancesResult{TerminatingInstances: encodeStateChanges(moves)}, nil
 }
 
 // monitorInstances turns detailed monitoring on.
@@ -269,8 +269,8 @@ func checkInstanceIDs(list []string) error {
 	return ids.Require(ids.Instance, list...)
 }
 
-// encodeMoves converts instance state changes to their API representation.
-func encodeMoves(moves []compute.StateChange) []model.InstanceStateChange {
+// encodeStateChanges converts instance state changes to their API representation.
+func encodeStateChanges(moves []compute.StateChange) []model.InstanceStateChange {
 	out := make([]model.InstanceStateChange, len(moves))
 	for n, m := range moves {
 		out[n] = model.InstanceStateChange{

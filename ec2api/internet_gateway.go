@@ -14,7 +14,7 @@ import (
 func encodeGateway(g *network.Gateway, t tags.Set) *model.InternetGateway {
 	out := &model.InternetGateway{
 		Attachments: []model.InternetGatewayAttachment{}, InternetGatewayId: new(g.ID), OwnerId: new(g.Account),
-		Tags: allTags(t),
+		Tags: encodeTagsNonNil(t),
 	}
 	if g.VPC != "" {
 		out.Attachments = append(out.Attachments,
@@ -79,7 +79,7 @@ func (s *Server) detachInternetGateway(
 
 func encodeEgressOnly(g *network.Gateway, t tags.Set) *model.EgressOnlyInternetGateway {
 	return &model.EgressOnlyInternetGateway{
-		EgressOnlyInternetGatewayId: &g.ID, Tags: allTags(t),
+		EgressOnlyInternetGatewayId: &g.ID, Tags: encodeTagsNonNil(t),
 		Attachments: []model.InternetGatewayAttachment{{State: new("attached"), VpcId: &g.VPC}},
 	}
 }

@@ -116,7 +116,7 @@ func (s *Server) describeKeyPairs(
 		p := &pairs[i]
 		out.KeyPairs[i] = model.KeyPairInfo{
 			KeyPairId: new(p.ID), KeyName: new(p.Name), KeyType: new(p.Type), KeyFingerprint: new(p.Fingerprint),
-			CreateTime: new(p.Created), Tags: allTags(p.Tags),
+			CreateTime: new(p.Created), Tags: encodeTagsNonNil(p.Tags),
 		}
 		if opt.Value(in.IncludePublicKey) {
 			out.KeyPairs[i].PublicKey = new(p.PublicKey)

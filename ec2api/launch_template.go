@@ -186,12 +186,12 @@ func (s *Server) deleteLaunchTemplate(
 	return &model.DeleteLaunchTemplateResult{LaunchTemplate: encodeTemplate(t)}, nil
 }
 
-const maxVersionsAsked = 200
+const maxVersionsRequested = 200
 
 // versionNumbers parses launch template version numbers.
 func versionNumbers(names ...string) ([]int64, error) {
-	if len(names) > maxVersionsAsked {
-		return nil, queryerr.High("launchTemplateVersion", len(names), maxVersionsAsked)
+	if len(names) > maxVersionsRequested {
+		return nil, queryerr.High("launchTemplateVersion", len(names), maxVersionsRequested)
 	}
 	var numbers []int64
 	for _, name := range names {
@@ -308,10 +308,11 @@ const versionDigits = 19
 func (s *Server) describeLaunchTemplateVersions(
 	ctx context.Context, c *Call, in *model.DescribeLaunchTemplateVersionsRequest,
 ) (*model.DescribeLaunchTemplateVersionsResult, error) {
-	if n := opt.Value(in.MaxResults); n > maxVersionsAsked {
-		return nil, queryerr.High("maxResults", n, maxVersionsAsked)
+	if n := opt.Value(in.MaxResults); n > maxVersionsRequested {
+		return nil, queryerr.High("maxResults", n, maxVersionsRequested)
 	}
-	c.common.MaxResults = cmp.Or(c.common.MaxResults, new(maxVersionsAsked)) // a template may have 48 MB of versions
+	// A template may have 48 MB of versions.
+	c.common.MaxResults = cmp.Or(c.common.MaxResults, new(maxVersionsRequested))
 	ref, err := describedTemplate(c, in.Versions)
 	if err != nil {
 		return nil, err

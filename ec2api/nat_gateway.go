@@ -15,7 +15,7 @@ import (
 func (c *Call) encodeNAT(g *network.NATGateway, t tags.Set) *model.NatGateway {
 	out := &model.NatGateway{
 		NatGatewayId: &g.ID, VpcId: &g.VPC, SubnetId: &g.Subnet, State: new(g.State()), CreateTime: &g.Created,
-		ConnectivityType: new("public"), AvailabilityMode: new("zonal"), Tags: allTags(t),
+		ConnectivityType: new("public"), AvailabilityMode: new("zonal"), Tags: encodeTagsNonNil(t),
 		NatGatewayAddresses: encodeNATAddresses(g.Interface, g.LastAddresses, ""),
 	}
 	if g.Private {

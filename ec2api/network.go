@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// ensure creates the default VPC of the account if this is its first call.
-func (s *Server) ensure(ctx context.Context, c *Call) error {
+// ensureDefaultVPC creates the default VPC of the account if this is its first call.
+func (s *Server) ensureDefaultVPC(ctx context.Context, c *Call) error {
 	return s.network.Ensure(ctx, c.Account())
 }
 
@@ -28,10 +28,10 @@ func (s *Server) tagsOf(ctx context.Context, c *Call, k ids.Kind) (map[string]ta
 	return tags.All(v, c.Account(), string(k)+"-")
 }
 
-// described prepares a Describe action for network resources: it creates the default VPC if necessary, and returns the
-// tags.
-func (s *Server) described(ctx context.Context, c *Call, k ids.Kind) (map[string]tags.Set, error) {
-	if err := s.ensure(ctx, c); err != nil {
+// prepareDescribe prepares a Describe action for network resources: it creates the default VPC if necessary, and
+// returns the tags.
+func (s *Server) prepareDescribe(ctx context.Context, c *Call, k ids.Kind) (map[string]tags.Set, error) {
+	if err := s.ensureDefaultVPC(ctx, c); err != nil {
 		return nil, err
 	}
 	return s.tagsOf(ctx, c, k)

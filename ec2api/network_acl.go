@@ -20,7 +20,7 @@ const impliedEntry = 32767
 func (c *Call) encodeACL(a *network.ACL, t tags.Set) *model.NetworkAcl {
 	out := &model.NetworkAcl{
 		Associations: []model.NetworkAclAssociation{}, Entries: []model.NetworkAclEntry{}, IsDefault: new(a.Default),
-		NetworkAclId: new(a.ID), Tags: allTags(t), VpcId: new(a.VPC), OwnerId: new(a.Account),
+		NetworkAclId: new(a.ID), Tags: encodeTagsNonNil(t), VpcId: new(a.VPC), OwnerId: new(a.Account),
 	}
 	for _, n := range c.nets.ACLAssociations(a.ID) {
 		out.Associations = append(out.Associations, model.NetworkAclAssociation{

@@ -49,7 +49,7 @@ func (x *insightsCodec) encodeQuery(q *reachability.Query) model.NetworkInsights
 		Destination: optional(q.Destination), DestinationArn: optional(x.arn(q.Destination)),
 		DestinationIp: textIfValid(q.DestinationIP), DestinationPort: q.Port, Protocol: analysisProtocol(q.Protocol),
 		FilterAtSource: encodePathFilter(q.AtSource), FilterAtDestination: encodePathFilter(q.AtDestination),
-		Tags: allTags(q.Tags),
+		Tags: encodeTagsNonNil(q.Tags),
 	}
 }
 
@@ -58,7 +58,7 @@ func (x *insightsCodec) encodeAnalysis(a *reachability.Analysis) model.NetworkIn
 		NetworkInsightsAnalysisId: &a.ID, NetworkInsightsAnalysisArn: new(x.arn(a.ID)), NetworkInsightsPathId: &a.Query,
 		FilterInArns: encodeEach(a.Through, x.arn), FilterOutArns: encodeEach(a.Avoiding, x.arn), StartDate: &a.Created,
 		Status: new("succeeded"), NetworkPathFound: &a.Found, WarningMessage: optional(a.Warning),
-		Tags:                  allTags(a.Tags),
+		Tags:                  encodeTagsNonNil(a.Tags),
 		ForwardPathComponents: x.encodePath(&a.Forward), ReturnPathComponents: x.encodePath(&a.Return),
 	}
 	if a.Failure != "" {

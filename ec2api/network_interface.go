@@ -26,7 +26,8 @@ func (c *Call) encodeInterface(n *network.Interface, t tags.Set) model.NetworkIn
 		OwnerId: new(n.Account), PrivateDnsName: c.privateName(n, primary),
 		PrivateIpAddress: new(primary.Private.String()), RequesterManaged: new(n.RequesterManaged),
 		RequesterId: optional(n.Requester), SourceDestCheck: new(n.SourceDestCheck), Status: new("available"),
-		SubnetId: new(n.Subnet), VpcId: new(n.VPC), TagSet: allTags(t), PublicDnsName: new(""), Operator: ownOperator(),
+		SubnetId: new(n.Subnet), VpcId: new(n.VPC), TagSet: encodeTagsNonNil(t), PublicDnsName: new(""),
+		Operator: ownOperator(),
 	}
 	if out.Association != nil && *out.Association.PublicDnsName != "" {
 		out.PublicDnsName = out.Association.PublicDnsName
@@ -211,7 +212,7 @@ func (s *Server) deleteNetworkInterface(
 func (s *Server) describeNetworkInterfaces(
 	ctx context.Context, c *Call, in *model.DescribeNetworkInterfacesRequest,
 ) (*model.DescribeNetworkInterfacesResult, error) {
-	if err := s.ensure(ctx, c); err != nil {
+	if err := s.ensureDefaultVPC(ctx, c); err != nil {
 		return nil, err
 	}
 	filters := interfaceFilters

@@ -25,7 +25,7 @@ type networkListing[R, T any] struct {
 
 // page returns the requested page and the token for the next one. An empty page may be nil, which responses omit.
 func (n networkListing[R, T]) page(ctx context.Context, s *Server, c *Call) ([]T, *string, error) {
-	tagged, err := s.described(ctx, c, n.kind)
+	tagged, err := s.prepareDescribe(ctx, c, n.kind)
 	if err != nil {
 		return nil, nil, err
 	}

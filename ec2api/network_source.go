@@ -19,8 +19,8 @@ type networkSource[R, T any] struct {
 	candidates map[string]func(value string) []string
 }
 
-// atOnce is how many records are read at a time to fill a page.
-const atOnce = 256
+// readBatchSize is how many records are read at a time to fill a page.
+const readBatchSize = 256
 
 // source returns the records as a source for a listing.
 func (n networkSource[R, T]) source(ctx context.Context, s *Server, c *Call) *source[T] {
@@ -28,7 +28,7 @@ func (n networkSource[R, T]) source(ctx context.Context, s *Server, c *Call) *so
 		return s.withTags(ctx, c, func(tagged *tags.Cursor) error {
 			size := 0 // read all at once, for a consistent view
 			if c.common.MaxResults != nil || opt.Value(c.common.NextToken) != "" {
-				size = atOnce
+				size = readBatchSize
 			}
 			for {
 				part := n.after(after, size)

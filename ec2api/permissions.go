@@ -8,12 +8,12 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// aboutResources lists the resources that each action affects, for authorization. It follows the table "Actions defined
-// by Amazon EC2" in AWS's Service Authorization Reference; a test compares it with testdata/authorization.txt.
+// actionResources lists the resources that each action affects, for authorization. It follows the table "Actions
+// defined by Amazon EC2" in AWS's Service Authorization Reference; a test compares it with testdata/authorization.txt.
 // "type=Parameter" means resources that a parameter of the request specifies, with * for any list index. "+type" means
 // resources that the action creates. Actions that are not in the table are authorized for the resource "*", except
 // RunInstances, which package launch authorizes.
-var aboutResources = map[string]string{
+var actionResources = map[string]string{
 	"StartInstances":                    "instance=InstanceId.*",
 	"StopInstances":                     "instance=InstanceId.*",
 	"RebootInstances":                   "instance=InstanceId.*",
@@ -249,7 +249,7 @@ const templates = "launch-template=LaunchTemplateId launch-template=LaunchTempla
 // anyType means that the prefix of an ID determines the type of the resource.
 const anyType = "any"
 
-// permission is a parsed entry of aboutResources.
+// permission is a parsed entry of actionResources.
 type permission struct {
 	named []namedResource
 	made  []string
@@ -257,14 +257,14 @@ type permission struct {
 
 type namedResource struct{ kind, param string }
 
-// readPermissions parses aboutResources.
+// readPermissions parses actionResources.
 func readPermissions() (map[string]*permission, error) {
 	actions := map[string]bool{}
 	for _, a := range model.Actions() {
 		actions[a] = true
 	}
-	out := make(map[string]*permission, len(aboutResources))
-	for action, line := range aboutResources {
+	out := make(map[string]*permission, len(actionResources))
+	for action, line := range actionResources {
 		p := new(permission)
 		for _, word := range strings.Fields(line) {
 			kind, param, named := strings.Cut(word, "=")

@@ -18,7 +18,7 @@ import (
 func (s *Server) encodePlacementGroup(account string, g *records.PlacementGroup, t tags.Set) model.PlacementGroup {
 	out := model.PlacementGroup{
 		GroupName: &g.Name, GroupId: &g.ID, GroupArn: new(s.cfg.Policy.ARN(account, "placement-group", g.Name)),
-		State: new("available"), Strategy: &g.Strategy, Tags: allTags(t),
+		State: new("available"), Strategy: &g.Strategy, Tags: encodeTagsNonNil(t),
 	}
 	if g.Partitions > 0 {
 		out.PartitionCount = &g.Partitions

@@ -17,7 +17,8 @@ import (
 func (s *Server) encodePrefixList(l *network.PrefixList, t tags.Set) *model.ManagedPrefixList {
 	out := &model.ManagedPrefixList{
 		PrefixListId: &l.ID, PrefixListName: &l.Name, OwnerId: &l.Account, State: &l.State, AddressFamily: new("IPv4"),
-		PrefixListArn: new(s.cfg.Policy.ARN(strings.ToLower(l.Account), "prefix-list", l.ID)), Tags: allTags(t),
+		PrefixListArn: new(s.cfg.Policy.ARN(strings.ToLower(l.Account), "prefix-list", l.ID)),
+		Tags:          encodeTagsNonNil(t),
 	}
 	if l.IPv6 {
 		out.AddressFamily = new("IPv6")

@@ -22,7 +22,7 @@ type Call struct {
 	nets   *network.Account // the caller's network resources
 
 	verbose  bool  // the request had Eucalyptus's word "verbose" among its ids
-	unread   error // error from reading a resource's condition keys during authorization
+	readErr  error // error from reading a resource's condition keys during authorization
 	fromPeer *bool // see Server.copiesFromPeer
 	peerErr  error // error from reading another account's record for the response
 }
@@ -30,7 +30,7 @@ type Call struct {
 // Token returns the client token of the call. It is the zero token if the request has none.
 func (c *Call) Token() idempotency.Token {
 	t := idempotency.Token{Account: c.Account(), Action: c.Action, Token: opt.Value(c.common.ClientToken), Time: c.Time}
-	if t.Given() {
+	if t.IsSet() {
 		t.Hash = c.Hash()
 	}
 	return t
@@ -54,7 +54,7 @@ func (s *Server) run(ctx context.Context, r *queryserver.Request) (result, error
 		if !s.changes.Take(account, 1) {
 			return nil, queryerr.New(queryerr.RequestLimitExceeded, "Request limit exceeded.")
 		}
-		defer s.changes.Give(account, 1)
+		defer s.changes.Release(account, 1)
 	}
 	var err error
 	if c.nets, err = s.network.Account(c.Account()); err != nil {

@@ -60,10 +60,10 @@ func (k *responseCache) write(w *queryxml.Writer, i *instanceView) {
 	if same {
 		return
 	}
-	i.net, i.made = nil, nil // filters may have read an older version of the network
+	i.net, i.encoded = nil, nil // filters may have read an older version of the network
 	begin := w.Len()
 	i.form().EncodeXML(w)
-	i.made = nil
+	i.encoded = nil
 	k.add(from, w.Bytes()[begin:])
 }
 

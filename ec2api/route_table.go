@@ -20,7 +20,7 @@ import (
 func (c *Call) encodeTable(t *network.RouteTable, tagged tags.Set) model.RouteTable {
 	out := model.RouteTable{
 		Associations: []model.RouteTableAssociation{}, PropagatingVgws: []model.PropagatingVgw{},
-		Routes: []model.Route{}, RouteTableId: new(t.ID), Tags: allTags(tagged), VpcId: new(t.VPC),
+		Routes: []model.Route{}, RouteTableId: new(t.ID), Tags: encodeTagsNonNil(tagged), VpcId: new(t.VPC),
 		OwnerId: new(t.Account),
 	}
 	if v := c.nets.VPC(t.VPC); v != nil {
@@ -79,7 +79,7 @@ func (s *Server) markStoppedTargets(ctx context.Context, c *Call, tables []model
 	}
 	for id, ofRoutes := range states {
 		i, err := s.cfg.Compute.Instance(ctx, c.Account(), id)
-		if err := unlessAbsent(err); err != nil {
+		if err := ignoreNotFound(err); err != nil {
 			return err
 		}
 		if err != nil || i.State == records.Stopped {
@@ -172,7 +172,7 @@ func (s *Server) deleteRouteTable(
 func (s *Server) describeRouteTables(
 	ctx context.Context, c *Call, in *model.DescribeRouteTablesRequest,
 ) (*model.DescribeRouteTablesResult, error) {
-	tagged, err := s.described(ctx, c, ids.RouteTable)
+	tagged, err := s.prepareDescribe(ctx, c, ids.RouteTable)
 	if err != nil {
 		return nil, err
 	}

@@ -194,14 +194,14 @@ type plainRule struct {
 	from, to                     *int
 }
 
-func (p plainRule) given() bool {
+func (p plainRule) isSet() bool {
 	return p.cidr != nil || p.protocol != nil || p.group != nil || p.owner != nil || p.from != nil || p.to != nil
 }
 
 // specs returns the rules that a request specifies by IpPermissions or by the older parameters.
 func (p plainRule) specs(perms []model.IpPermission) ([]network.RuleSpec, error) {
 	switch {
-	case len(perms) > 0 && p.given():
+	case len(perms) > 0 && p.isSet():
 		return nil, queryerr.Combination(
 			"The parameter ipPermissions may not be used in combination with other parameters of rules.")
 	case len(perms) > 0:
@@ -218,7 +218,7 @@ func (p plainRule) specs(perms []model.IpPermission) ([]network.RuleSpec, error)
 		}
 		slices.SortFunc(out, func(a, b network.RuleSpec) int { return strings.Compare(a.Protocol, b.Protocol) })
 		return out, nil
-	case p.given():
+	case p.isSet():
 		if p.protocol == nil {
 			return nil, queryerr.Missing("ipProtocol")
 		}
@@ -266,7 +266,7 @@ func (s *Server) deleteSecurityGroup(
 
 // group returns the ID of the group that a request specifies by ID or, in the default VPC, by name.
 func (s *Server) group(ctx context.Context, c *Call, id, name *string) (string, error) {
-	if err := s.ensure(ctx, c); err != nil {
+	if err := s.ensureDefaultVPC(ctx, c); err != nil {
 		return "", err
 	}
 	return s.network.FindGroup(c.Account(), opt.Value(id), opt.Value(name))
@@ -276,7 +276,7 @@ func (s *Server) group(ctx context.Context, c *Call, id, name *string) (string, 
 func (s *Server) describeSecurityGroups(
 	ctx context.Context, c *Call, in *model.DescribeSecurityGroupsRequest,
 ) (*model.DescribeSecurityGroupsResult, error) {
-	if err := s.ensure(ctx, c); err != nil {
+	if err := s.ensureDefaultVPC(ctx, c); err != nil {
 		return nil, err
 	}
 	named, err := s.namedGroups(c, in.GroupNames)

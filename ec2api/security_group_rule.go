@@ -66,8 +66,8 @@ func (s *Server) revokeRules(
 	return encodeRevoked(id, gone), nil
 }
 
-// describeRules changes the descriptions of rules of a group.
-func (s *Server) describeRules(
+// updateRuleDescriptions changes the descriptions of rules of a group.
+func (s *Server) updateRuleDescriptions(
 	ctx context.Context, c *Call, group, name *string, egress bool, perms []model.IpPermission,
 	descriptions []model.SecurityGroupRuleDescription,
 ) error {
@@ -88,7 +88,7 @@ func (s *Server) describeRules(
 			Rule: opt.Value(d.SecurityGroupRuleId), Description: opt.Value(d.Description),
 		})
 	}
-	return s.network.DescribeRules(ctx, c.Account(), id, egress, specs, byID)
+	return s.network.SetRuleDescriptions(ctx, c.Account(), id, egress, specs, byID)
 }
 
 // oneWay returns an error unless a request specifies rules either by ID or by IpPermissions, but not both.
@@ -207,7 +207,7 @@ func (s *Server) modifySecurityGroupRules(
 func (s *Server) updateSecurityGroupRuleDescriptionsIngress(
 	ctx context.Context, c *Call, in *model.UpdateSecurityGroupRuleDescriptionsIngressRequest,
 ) (*model.UpdateSecurityGroupRuleDescriptionsIngressResult, error) {
-	if err := s.describeRules(ctx, c, in.GroupId, in.GroupName, false, in.IpPermissions,
+	if err := s.updateRuleDescriptions(ctx, c, in.GroupId, in.GroupName, false, in.IpPermissions,
 		in.SecurityGroupRuleDescriptions); err != nil {
 		return nil, err
 	}
@@ -218,7 +218,7 @@ func (s *Server) updateSecurityGroupRuleDescriptionsIngress(
 func (s *Server) updateSecurityGroupRuleDescriptionsEgress(
 	ctx context.Context, c *Call, in *model.UpdateSecurityGroupRuleDescriptionsEgressRequest,
 ) (*model.UpdateSecurityGroupRuleDescriptionsEgressResult, error) {
-	if err := s.describeRules(ctx, c, in.GroupId, in.GroupName, true, in.IpPermissions,
+	if err := s.updateRuleDescriptions(ctx, c, in.GroupId, in.GroupName, true, in.IpPermissions,
 		in.SecurityGroupRuleDescriptions); err != nil {
 		return nil, err
 	}
@@ -238,7 +238,7 @@ func (s *Server) describeSecurityGroupRules(
 			}
 		}
 	}
-	tagged, err := s.described(ctx, c, ids.SecurityGroupRule)
+	tagged, err := s.prepareDescribe(ctx, c, ids.SecurityGroupRule)
 	if err != nil {
 		return nil, err
 	}
@@ -246,7 +246,7 @@ func (s *Server) describeSecurityGroupRules(
 	for _, g := range s.ruleHolders(c) {
 		for i := range g.Rules {
 			r := c.encodeRule(g.Account, g.ID, &g.Rules[i], tagged[g.Rules[i].ID])
-			r.Tags = allTags(tagged[g.Rules[i].ID])
+			r.Tags = encodeTagsNonNil(tagged[g.Rules[i].ID])
 			rules = append(rules, r)
 		}
 	}

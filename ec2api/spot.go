@@ -85,7 +85,7 @@ func (c *Call) encodeSpotRequest(f *fleet.Fleet) (model.SpotInstanceRequest, err
 	p := f.Description
 	out := model.SpotInstanceRequest{
 		SpotInstanceRequestId: &f.ID, CreateTime: &f.Created, ProductDescription: new(spotProduct),
-		Tags: allTags(f.Tags), Type: new("one-time"), SpotPrice: opt.NonZero(p["SpotPrice"]),
+		Tags: encodeTagsNonNil(f.Tags), Type: new("one-time"), SpotPrice: opt.NonZero(p["SpotPrice"]),
 		InstanceInterruptionBehavior: new(cmp.Or(p["InstanceInterruptionBehavior"], "terminate")),
 	}
 	if f.Maintain {

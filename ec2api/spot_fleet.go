@@ -32,7 +32,7 @@ func (s *Server) requestSpotFleet(
 	if err != nil {
 		return nil, err
 	}
-	id, err := s.createLastingFleet(ctx, c, ids.SpotFleet, spec)
+	id, err := s.createPersistentFleet(ctx, c, ids.SpotFleet, spec)
 	return &model.RequestSpotFleetResponse{SpotFleetRequestId: id}, err
 }
 
@@ -132,7 +132,7 @@ func (s *Server) describeSpotFleetRequests(
 func (s *Server) modifySpotFleetRequest(
 	ctx context.Context, c *Call, in *model.ModifySpotFleetRequestRequest,
 ) (*model.ModifySpotFleetRequestResponse, error) {
-	err := s.modifyLastingFleet(ctx, c, ids.SpotFleet, *in.SpotFleetRequestId, decodeSpotFleet)
+	err := s.modifyPersistentFleet(ctx, c, ids.SpotFleet, *in.SpotFleetRequestId, decodeSpotFleet)
 	return &model.ModifySpotFleetRequestResponse{Return: new(true)}, err
 }
 
@@ -148,7 +148,7 @@ func (s *Server) cancelSpotFleetRequests(
 	}
 	var found []string
 	for _, id := range in.SpotFleetRequestIds {
-		f, err := s.lastingFleet(ctx, c, ids.SpotFleet, id)
+		f, err := s.persistentFleet(ctx, c, ids.SpotFleet, id)
 		fail := func(code string) {
 			why := &model.CancelSpotFleetRequestsError{Code: &code, Message: &queryerr.From(err).Message}
 			out.UnsuccessfulFleetRequests = append(out.UnsuccessfulFleetRequests,

@@ -101,7 +101,7 @@ func (s *Server) deleteSubnet(ctx context.Context, c *Call, in *model.DeleteSubn
 func (s *Server) describeSubnets(
 	ctx context.Context, c *Call, in *model.DescribeSubnetsRequest,
 ) (*model.DescribeSubnetsResult, error) {
-	tagged, err := s.described(ctx, c, ids.Subnet)
+	tagged, err := s.prepareDescribe(ctx, c, ids.Subnet)
 	if err != nil {
 		return nil, err
 	}

@@ -135,8 +135,8 @@ func (c *Call) checkCommon() error {
 
 // Limits of MaxResults from AWS's reference. The model does not have them.
 const (
-	minPage = 5
-	topPage = 1000
+	minPage     = 5
+	maxPageSize = 1000
 )
 
 func (c *Call) checkPage() error {
@@ -149,8 +149,8 @@ func (c *Call) checkPage() error {
 	case n == nil:
 	case *n < minPage:
 		return queryerr.Low("maxResults", *n, minPage)
-	case *n > topPage:
-		return queryerr.High("maxResults", *n, topPage)
+	case *n > maxPageSize:
+		return queryerr.High("maxResults", *n, maxPageSize)
 	}
 	return nil
 }

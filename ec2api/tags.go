@@ -181,8 +181,8 @@ func encodeTags(s tags.Set) []model.Tag {
 	return out
 }
 
-// allTags is like encodeTags, but for resources whose element for tags is never omitted.
-func allTags(s tags.Set) []model.Tag {
+// encodeTagsNonNil is like encodeTags, but for resources whose element for tags is never omitted.
+func encodeTagsNonNil(s tags.Set) []model.Tag {
 	if len(s) == 0 {
 		return []model.Tag{}
 	}

@@ -99,7 +99,7 @@ func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequ
 func (s *Server) newVPC(v *network.VPC, t tags.Set) *model.Vpc {
 	out := s.encodeVPC(v, t)
 	out.State, out.Tags, out.Ipv6CidrBlockAssociationSet =
-		new("pending"), allTags(t), neverNil(out.Ipv6CidrBlockAssociationSet)
+		new("pending"), encodeTagsNonNil(t), neverNil(out.Ipv6CidrBlockAssociationSet)
 	return &out
 }
 
@@ -123,7 +123,7 @@ func (s *Server) deleteVpc(ctx context.Context, c *Call, in *model.DeleteVpcRequ
 func (s *Server) describeVpcs(
 	ctx context.Context, c *Call, in *model.DescribeVpcsRequest,
 ) (*model.DescribeVpcsResult, error) {
-	tagged, err := s.described(ctx, c, ids.VPC)
+	tagged, err := s.prepareDescribe(ctx, c, ids.VPC)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (s *Server) describeVpcs(
 func (s *Server) describeVpcAttribute(
 	ctx context.Context, c *Call, in *model.DescribeVpcAttributeRequest,
 ) (*model.DescribeVpcAttributeResult, error) {
-	if err := s.ensure(ctx, c); err != nil {
+	if err := s.ensureDefaultVPC(ctx, c); err != nil {
 		return nil, err
 	}
 	id := opt.Value(in.VpcId)

@@ -29,7 +29,8 @@ func (c *Call) encodeEndpoint(e *network.Endpoint, t tags.Set) *model.VpcEndpoin
 		SubnetIds: []string{}, State: new("available"),
 		Groups: []model.SecurityGroupIdentifier{}, NetworkInterfaceIds: []string{}, DnsEntries: []model.DnsEntry{},
 		IpAddressType: new("ipv4"), DnsOptions: &model.DnsOptions{DnsRecordIpType: new("service-defined")},
-		PrivateDnsEnabled: new(false), RequesterManaged: new(false), CreationTimestamp: &e.Created, Tags: allTags(t),
+		PrivateDnsEnabled: new(false), RequesterManaged: new(false), CreationTimestamp: &e.Created,
+		Tags: encodeTagsNonNil(t),
 	}
 	if e.Service != "" {
 		out.VpcEndpointType, out.PrivateDnsEnabled = new("Interface"), new(!e.NoPrivateDNS)
@@ -194,7 +195,7 @@ func (s *Server) describeVpcEndpointServices(
 		Owner:       new("amazon"),
 		ServiceType: []model.ServiceTypeDetail{{ServiceType: new("Gateway")}}, ServiceRegion: &s.cfg.Region,
 		VpcEndpointPolicySupported: new(true), AcceptanceRequired: new(false), ManagesVpcEndpoints: new(false),
-		SupportedIpAddressTypes: []string{"ipv4"}, BaseEndpointDnsNames: []string{}, Tags: allTags(nil),
+		SupportedIpAddressTypes: []string{"ipv4"}, BaseEndpointDnsNames: []string{}, Tags: encodeTagsNonNil(nil),
 		AvailabilityZones: encodeEach(s.network.Zones(), func(z network.Zone) string { return z.Name }),
 	}
 	for _, name := range in.ServiceNames {

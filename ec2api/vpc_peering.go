@@ -47,7 +47,7 @@ func (c *Call) encodePeering(p *network.Peering, t tags.Set) *model.VpcPeeringCo
 		network.PeeringFailed:   "Failed due to incorrect VPC-ID, Account ID, or overlapping CIDR range",
 	}[p.State]
 	out := &model.VpcPeeringConnection{
-		VpcPeeringConnectionId: &p.ID, Tags: allTags(t),
+		VpcPeeringConnectionId: &p.ID, Tags: encodeTagsNonNil(t),
 		Status:           &model.VpcPeeringConnectionStateReason{Code: &p.State, Message: &message},
 		RequesterVpcInfo: side(p.Account, p.VPC, p.Ended.IsZero(), p.ResolveDNS),
 		AccepterVpcInfo:  side(p.PeerAccount, p.PeerVPC, p.State == network.PeeringActive, p.PeerResolveDNS),

@@ -209,15 +209,15 @@ type Reason uint8
 
 // The reasons.
 const (
-	ReasonNone      Reason = iota // unknown, or no special reason
-	ReasonGuest                   // off: the guest shut down, on its own or on request
-	ReasonDestroyed               // off: turned off by this driver or by another program
-	ReasonCrashed                 // off or crashed: the guest panicked or the emulator died
-	ReasonFailed                  // off: the emulator did not start
-	ReasonLost                    // off: the daemon lost the VM, or the host went down
-	ReasonIOError                 // paused: a disk failed; call Resume when it works again
-	ReasonUser                    // paused by Start or Pause, or by an administrator
-	ReasonAsleep                  // paused: the guest has suspended itself to RAM; Resume, Stop and Reboot wake it
+	ReasonNone           Reason = iota // unknown, or no special reason
+	ReasonGuest                        // off: the guest shut down, on its own or on request
+	ReasonDestroyed                    // off: turned off by this driver or by another program
+	ReasonCrashed                      // off or crashed: the guest panicked or the emulator died
+	ReasonFailed                       // off: the emulator did not start
+	ReasonLost                         // off: the daemon lost the VM, or the host went down
+	ReasonIOError                      // paused: a disk failed; call Resume when it works again
+	ReasonUser                         // paused by Start or Pause, or by an administrator
+	ReasonSuspendedToRAM               // paused: the guest has suspended itself to RAM; Resume, Stop and Reboot wake it
 )
 
 // String returns the name of the reason, for logs.

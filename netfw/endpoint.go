@@ -127,7 +127,7 @@ func (n *network) serveEndpoint(socket net.Listener) {
 	l := &guestListener{socket, n.guestAt, e.limits}
 	ctx, cancel := context.WithCancel(context.Background())
 	n.run("endpoint", func() error {
-		defer n.cutEndpointClients(nil)
+		defer n.resetEndpointClients(nil)
 		for {
 			accepted, err := l.Accept()
 			if errors.Is(err, net.ErrClosed) {
@@ -152,7 +152,7 @@ func (n *network) serveEndpoint(socket net.Listener) {
 }
 
 // addEndpointClient determines the origin of an accepted connection and registers it. It reads the view under the lock,
-// so that cutEndpointClients sees every connection admitted under an older view.
+// so that resetEndpointClients sees every connection admitted under an older view.
 func (n *network) addEndpointClient(accepted *guestConn) *endpointConn {
 	all, from := &n.endpointClients, accepted.RemoteAddr()
 	c := &endpointConn{guestConn: accepted, clients: all}
@@ -169,9 +169,9 @@ func (n *network) addEndpointClient(accepted *guestConn) *endpointConn {
 	return c
 }
 
-// cutEndpointClients resets the connections whose origin has changed, or all if the view is nil. Such a
+// resetEndpointClients resets the connections whose origin has changed, or all if the view is nil. Such a
 // connection would continue under a public address that may be another tenant's by now.
-func (n *network) cutEndpointClients(v *view) {
+func (n *network) resetEndpointClients(v *view) {
 	all := &n.endpointClients
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -162,12 +162,12 @@ func (l *guestListener) Accept() (net.Conn, error) {
 
 type guestConn struct {
 	*net.TCPConn
-	leave func()
+	release func()
 }
 
 // Close closes the connection and releases the guest's socket.
 func (c *guestConn) Close() error {
-	defer c.leave()
+	defer c.release()
 	return c.TCPConn.Close()
 }
 

@@ -103,13 +103,13 @@ type Listener struct {
 	// default for targets that Keep does not list.
 	Keep       map[netip.AddrPort]bool
 	KeepOthers bool
-	// IdleSeconds is the time without a packet after which Host.Balanced ends a TCP connection. 0 means never.
+	// IdleSeconds is the time without a packet after which Host.LoadBalancerStats ends a TCP connection. 0 means never.
 	IdleSeconds int
 }
 
-// Balanced counts the traffic that the listeners of a load balancer have forwarded.
-type Balanced struct {
-	nft.Balanced
+// LoadBalancerStats counts the traffic that the listeners of a load balancer have forwarded.
+type LoadBalancerStats struct {
+	nft.LoadBalancerStats
 	Active int // tracked connections that are not closed
 }
 

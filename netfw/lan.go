@@ -24,8 +24,8 @@ func (c *Config) LANs(t *link.Topology) []link.Subnet {
 	})
 }
 
-// followTopology reads the interfaces and routes of the host.
-func (h *Host) followTopology() (*link.Topology, error) {
+// refreshTopology reads the interfaces and routes of the host.
+func (h *Host) refreshTopology() (*link.Topology, error) {
 	t, err := link.ReadTopology()
 	if err != nil {
 		return nil, err

@@ -58,7 +58,7 @@ func (n *network) setListeners(want *Network) (err error) {
 		return nil
 	}
 	if b.reached == nil { // former targets may have connections from the time of an earlier process
-		err, b.checked = n.endBalancedFlows(), false
+		err, b.checked = n.deleteStaleBalancerFlows(), false
 	}
 	b.reachTargets()
 	b.addHops(n.overlay.remote)
@@ -134,9 +134,9 @@ func (n *network) firewallBalancers() map[string]nft.Balancer {
 
 func (b *balancing) has(a netip.Addr) bool { return b.remote[a] || b.listeners[a] != nil }
 
-// endBalancedFlows deletes the connections that their listener no longer keeps, that have no listener, or that began
-// before their listener and so are not translated.
-func (n *network) endBalancedFlows() error {
+// deleteStaleBalancerFlows deletes the connections that their listener no longer keeps, that have no listener, or that
+// began before their listener and so are not translated.
+func (n *network) deleteStaleBalancerFlows() error {
 	b := &n.balancing
 	if b.checked {
 		return nil
@@ -163,19 +163,19 @@ func (n *network) endBalancedFlows() error {
 	return err
 }
 
-// Balanced returns the counters of the load balancers of an applied network, by Interface.Balancer. It reads all
-// tracked connections of the network, and also deletes those that have been idle for too long.
-func (h *Host) Balanced(networkID string) (map[string]Balanced, error) {
+// LoadBalancerStats returns the counters of the load balancers of an applied network, by Interface.Balancer. It reads
+// all tracked connections of the network, and also deletes those that have been idle for too long.
+func (h *Host) LoadBalancerStats(networkID string) (map[string]LoadBalancerStats, error) {
 	n, err := h.network(networkID, false)
 	if err != nil {
 		return nil, err
 	}
-	var counters map[netip.Addr]nft.Balanced
+	var counters map[netip.Addr]nft.LoadBalancerStats
 	var table *link.FlowTable
 	var listeners map[netip.Addr][]Listener
 	err = n.whileOpen(func() (err error) {
 		listeners = n.balancing.listeners // replaced, but never changed
-		if counters, err = n.table.Balanced(); len(counters) > 0 {
+		if counters, err = n.table.LoadBalancerStats(); len(counters) > 0 {
 			table, err = link.OpenFlows(n.ns)
 		}
 		return err
@@ -184,7 +184,7 @@ func (h *Host) Balanced(networkID string) (map[string]Balanced, error) {
 		return nil, err
 	}
 	defer table.Close()
-	active, all, v := map[netip.Addr]int{}, map[string]Balanced{}, n.view.Load()
+	active, all, v := map[netip.Addr]int{}, map[string]LoadBalancerStats{}, n.view.Load()
 	err = table.Scan(func(f link.Flow) bool {
 		idle := slices.ContainsFunc(listeners[f.Balancer], func(l Listener) bool {
 			return l.Port == int(f.Port) && l.IdleSeconds > 0 && f.IdleSeconds() > l.IdleSeconds
@@ -197,7 +197,7 @@ func (h *Host) Balanced(networkID string) (map[string]Balanced, error) {
 	for a, c := range counters {
 		id := v.interfaces[v.byAddr[a]].Balancer
 		sum := all[id]
-		all[id] = Balanced{nft.Balanced{Flows: sum.Flows + c.Flows, Packets: sum.Packets + c.Packets,
+		all[id] = LoadBalancerStats{nft.LoadBalancerStats{Flows: sum.Flows + c.Flows, Packets: sum.Packets + c.Packets,
 			Bytes: sum.Bytes + c.Bytes}, sum.Active + active[a]}
 	}
 	return all, err

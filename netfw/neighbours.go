@@ -33,8 +33,8 @@ func (c *Config) firewalls() hostfw.Firewalls {
 // eventPause limits how often the host's table is read while another program keeps changing its own rules.
 const eventPause = 20 * time.Millisecond
 
-// followRules restores the host's table as soon as another program has changed it, until the host is closed.
-func (h *Host) followRules(events *nft.Events) {
+// watchRules restores the host's table as soon as another program has changed it, until the host is closed.
+func (h *Host) watchRules(events *nft.Events) {
 	defer events.Close()
 	for {
 		if err := events.Wait(h.done); err != nil {

@@ -161,7 +161,7 @@ func (n *network) apply(want *Network) error {
 	}
 	addError("balancers", n.ensureBalancers(want))
 	addError("next hops", n.ensureNextHops())
-	addError("flows of balancers", n.endBalancedFlows())
+	addError("flows of balancers", n.deleteStaleBalancerFlows())
 	addError("flows", n.endFlows(want, previous, adopts, moved))
 	return errors.Join(errs...)
 }

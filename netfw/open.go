@@ -131,14 +131,14 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	h.strayFlows.Store(true)
 	h.watchers.Go(func() { h.watch(h.countAccounts) })
 	h.watchers.Go(func() { h.watch(h.countInstances) })
-	h.watchers.Go(func() { h.followRules(events) })
+	h.watchers.Go(func() { h.watchRules(events) })
 	h.watchers.Go(func() { h.firewalls.Run(h.done) })
 	return h, nil
 }
 
-// needed returns the capabilities that the process must have: to change links, rules and sysctls, to make and enter
-// namespaces, and to listen on the ports of DHCP, DNS and HTTP.
-func needed() map[int]string {
+// requiredCapabilities returns the capabilities that the process must have: to change links, rules and sysctls, to make
+// and enter namespaces, and to listen on the ports of DHCP, DNS and HTTP.
+func requiredCapabilities() map[int]string {
 	return map[int]string{
 		unix.CAP_NET_ADMIN: "CAP_NET_ADMIN", unix.CAP_SYS_ADMIN: "CAP_SYS_ADMIN",
 		unix.CAP_NET_BIND_SERVICE: "CAP_NET_BIND_SERVICE",
@@ -153,7 +153,7 @@ func privileged() error {
 		return fmt.Errorf("capabilities: %w", err)
 	}
 	var lacks []string
-	for c, name := range needed() {
+	for c, name := range requiredCapabilities() {
 		if data[0].Effective&(1<<c) == 0 {
 			lacks = append(lacks, "it lacks "+name)
 		}

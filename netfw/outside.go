@@ -39,7 +39,7 @@ func (h *Host) prepare(ipv6 bool) error {
 // ensureOutside installs the nftables table of the host's own namespace, and then enables forwarding on the interfaces
 // that receive guest traffic. The caller holds h.mu.
 func (h *Host) ensureOutside() error {
-	topology, err := h.followTopology()
+	topology, err := h.refreshTopology()
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (h *Host) ensureOutside() error {
 	o := nft.Outside{
 		Taps: h.cfg.Prefix + "t", Uplinks: h.cfg.Prefix + "u", Hosts: publicOverlayName(h.cfg.Prefix),
 		UplinkGroup: link.UplinkGroup, Masquerade: h.cfg.Masquerade, Services: h.cfg.Services, Cluster: h.mu.cluster,
-		Probes: h.cfg.Prefix + link.ProbeLinks, Barrier: h.followBarrier(topology),
+		Probes: h.cfg.Prefix + link.ProbeLinks, Barrier: h.refreshBarrier(topology),
 	}
 	for _, c := range nics {
 		o.Interfaces = append(o.Interfaces, nft.Interface{Name: c.Name, Bridge: c.Bridge})
@@ -96,9 +96,9 @@ func (h *Host) ensureOutside() error {
 	return beginCensus(&h.census, nil, "account")
 }
 
-// followBarrier refreshes and returns the Barrier (the destinations closed to guests), and caches it for the networks.
+// refreshBarrier refreshes and returns the Barrier (the destinations closed to guests), and caches it for the networks.
 // The caller holds h.mu.
-func (h *Host) followBarrier(t *link.Topology) *Barrier {
+func (h *Host) refreshBarrier(t *link.Topology) *Barrier {
 	if h.cfg.Barrier == nil {
 		return nil
 	}

@@ -269,7 +269,7 @@ func (n *network) update(d Delta) error {
 	if v := *n.view.Load(); !maps.Equal(v.origins, r.origins) {
 		v.origins = r.origins
 		n.setView(&v)
-		n.cutEndpointClients(&v)
+		n.resetEndpointClients(&v)
 	}
 	return errors.Join(n.addRoutingRules(n.router.hasIPv6()), n.table.Update(d.Groups, r.policy), n.ensureNextHops())
 }

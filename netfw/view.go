@@ -69,7 +69,7 @@ func (n *network) publish(want *Network) {
 		}
 	}
 	n.setView(v)
-	n.cutEndpointClients(v)
+	n.resetEndpointClients(v)
 }
 
 func (n *network) setView(v *view) {

@@ -42,7 +42,7 @@ const maxWord = 3 * 1024
 // The numbers of bytes at which the request URI and a header are cut.
 const maxLoggedURI, maxLoggedHeader = maxWord + 1024, 1024
 
-func cutAt(s string, most int) string { return s[:min(len(s), most)] }
+func truncate(s string, most int) string { return s[:min(len(s), most)] }
 
 // word appends a field. Callers choose some fields, so word escapes characters that would end the field or the line.
 func (b *logLine) word(s string) {
@@ -122,15 +122,15 @@ func (r *request) accessRecord(to *object.Logging, operation, key string) []byte
 		code = string(r.failure.Code)
 	}
 	b := r.beginRecord(to, operation, key)
-	b.quote(r.method + " " + cutAt(r.loggedURI(), maxLoggedURI) + " HTTP/1.1")
+	b.quote(r.method + " " + truncate(r.loggedURI(), maxLoggedURI) + " HTTP/1.1")
 	b.number(int64(r.fctx.Response.StatusCode()))
 	b.word(code)
 	b.number(r.bytesOut)
 	b.number(max(r.size, r.bytesIn))
 	b.number(max(time.Since(r.start).Milliseconds(), 1))
 	b.word("") // turn-around time
-	b.quote(cutAt(r.header("Referer"), maxLoggedHeader))
-	b.quote(cutAt(r.header("User-Agent"), maxLoggedHeader))
+	b.quote(truncate(r.header("Referer"), maxLoggedHeader))
+	b.quote(truncate(r.header("User-Agent"), maxLoggedHeader))
 	version := r.version
 	if version == "" {
 		version = r.query.get("versionId")

@@ -45,7 +45,7 @@ func (s *Server) authenticate(r *request) error {
 		return err
 	}
 	r.identify(cred.Principal)
-	httpd.Follow(r.fctx, s.iam.Live(&cred))
+	httpd.TrackCredentials(r.fctx, s.iam.Live(&cred))
 	if r.verified.Presigned {
 		r.promotePresignedQuery()
 	}

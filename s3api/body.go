@@ -345,7 +345,7 @@ func (r *request) readDocument(limit int64, d digest) ([]byte, error) {
 			httpd.WillClose(r.fctx)
 			return nil, s3err.New(s3err.SlowDown)
 		}
-		defer r.srv.documents.Give(r.who.AccountID, up.size)
+		defer r.srv.documents.Release(r.who.AccountID, up.size)
 		httpd.Hold(r.fctx, 0, documentTime)
 	}
 	var spec object.ChecksumSpec

@@ -15,10 +15,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 )
 
-// conditionKeys provides the condition keys of a request. It implements iam.Facts for the request's principal.
+// conditionKeys provides the condition keys of a request. It implements iam.ContextKeys for the request's principal.
 type conditionKeys struct{ r *request }
 
-var _ iam.Facts = conditionKeys{}
+var _ iam.ContextKeys = conditionKeys{}
 
 // Origin returns the client address, the request ID and the server's host ID.
 func (f conditionKeys) Origin() (address, request, host string) {
@@ -170,7 +170,7 @@ func (r *request) signatureConditionKeys(c map[string][]string) {
 // identify sets the principal of r.
 func (r *request) identify(who iam.Principal) {
 	who.MarkUsed("s3", r.start)
-	who.Facts = conditionKeys{r}
+	who.ContextKeys = conditionKeys{r}
 	who.Owners, r.owners.Service = &r.owners, "s3"
 	who.Budget, r.work.Client = &r.work, httpd.ClientOf(r.fctx)
 	who.EndpointPolicy = r.origin.EndpointPolicy()

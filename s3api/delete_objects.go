@@ -97,7 +97,7 @@ func (r *request) deleteEach(list []s3xml.DeleteObject) []deletion {
 					return
 				}
 				outcomes[i] = r.deleteOne(&list[i])
-				httpd.NoteProgress(r.fctx)
+				httpd.RecordProgress(r.fctx)
 			}
 		})
 	}

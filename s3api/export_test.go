@@ -31,14 +31,14 @@ type Further struct{ Action, With string }
 // Rows returns the operation table.
 func Rows() []Row {
 	var rows []Row
-	table := rightsTable()
+	table := permissionTable()
 	for _, op := range operations() {
 		r, listed := table[op.name]
 		row := Row{Name: op.name, Method: op.method, Sub: op.sub, Header: op.header, Query: op.query,
 			OnBucket: op.level == onBucket, OnObject: op.level == onObject, OnControl: op.level == onControl,
 			OnAccount: op.level == onAccount, Built: op.handler != nil, Signed: op.auth == byRequest,
 			HasRights: listed, Action: r.action, OnVersion: r.onVersion, Headers: r.headers, Params: r.params}
-		for _, f := range r.further {
+		for _, f := range r.extraActions {
 			row.Further = append(row.Further, Further{f.action, f.with})
 		}
 		rows = append(rows, row)

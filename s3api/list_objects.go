@@ -86,7 +86,7 @@ func listObjectsV2(r *request) (*response, error) {
 	if page.Truncated {
 		x.Text("NextContinuationToken", encodeToken(page.Next))
 	}
-	if startAfter != "" && (!hasToken || r.srv.cfg.Dialect.StartAfterBesideToken) {
+	if startAfter != "" && (!hasToken || r.srv.cfg.Dialect.StartAfterWithToken) {
 		x.Name("StartAfter", startAfter, urlEncoded)
 	}
 	x.Int("KeyCount", int64(len(page.Entries)+len(page.CommonPrefixes)))

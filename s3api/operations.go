@@ -23,15 +23,15 @@ const (
 
 // operation is a row of the operation table. It describes which requests it applies to, and has the handler.
 type operation struct {
-	name    string // name in the API; also used for metrics and logs
-	method  string
-	level   level
-	sub     string // sub-resource in the query; "" for none
-	header  string // header that the request must have
-	query   string // query parameter that the request must have
-	handler handler
-	auth    authKind
-	rights  // set by newRoutes
+	name        string // name in the API; also used for metrics and logs
+	method      string
+	level       level
+	sub         string // sub-resource in the query; "" for none
+	header      string // header that the request must have
+	query       string // query parameter that the request must have
+	handler     handler
+	auth        authKind
+	permissions // set by newRoutes
 }
 
 // refusal returns the error for an operation without a handler.
@@ -84,12 +84,12 @@ func newRoutes(ops []operation) routes {
 	}
 	t.named = make(map[string]*operation, len(ops))
 	t.params = map[string]bool{"content-type": true, "content-md5": true} // boto3 adds these to SigV2 presigned URLs
-	table := rightsTable()
+	table := permissionTable()
 	for i := range ops {
 		op := &ops[i]
 		t.named[op.name] = op
 		var listed bool
-		if op.rights, listed = table[op.name]; !listed {
+		if op.permissions, listed = table[op.name]; !listed {
 			op.handler = nil // an operation is not served before its permissions are known
 		}
 		for _, name := range op.params {

@@ -43,7 +43,7 @@ func postObject(r *request) (*response, error) {
 		return nil, err
 	}
 	policy, err := r.authenticateForm(form)
-	if err := cmp.Or(r.awaitTurn(), err); err != nil {
+	if err := cmp.Or(r.awaitSlot(), err); err != nil {
 		return nil, err
 	}
 	if err := r.acceptsCharges(func(name string) string { return form.fields[name] }); err != nil {
@@ -193,7 +193,7 @@ func (r *request) authenticateForm(form *postForm) (*postpolicy.Policy, error) {
 		return nil, err
 	}
 	r.identify(cred.Principal)
-	httpd.Follow(r.fctx, r.srv.iam.Live(&cred))
+	httpd.TrackCredentials(r.fctx, r.srv.iam.Live(&cred))
 	policy, err := postpolicy.Parse(form.fields["policy"])
 	if err != nil {
 		return nil, s3err.Newf(s3err.InvalidPolicyDocument, "Invalid Policy: %s",

@@ -50,18 +50,18 @@ type request struct {
 	auth     sigv4.Auth
 	verified sigv4.Verified // zero for an anonymous request
 
-	out      response // the response of most handlers, to save an allocation
-	buffer   *requestBuffer
-	bytesIn  int64
-	bytesOut int64
-	failure  *s3err.Error
-	cut      bool  // the failure happened after the status was sent
-	left     error // error that shows that the client disconnected before the end of the response
-	partErr  error // see awshttp.Event
-	done     bool  // the observer was called
-	encrypts bool  // the request has encryption headers
-	charged  bool  // the requester pays
-	document bool  // the body is a document that was read completely
+	out           response // the response of most handlers, to save an allocation
+	buffer        *requestBuffer
+	bytesIn       int64
+	bytesOut      int64
+	failure       *s3err.Error
+	truncated     bool  // the failure happened after the status was sent
+	disconnectErr error // error that shows that the client disconnected before the end of the response
+	partErr       error // see awshttp.Event
+	done          bool  // the observer was called
+	encrypts      bool  // the request has encryption headers
+	charged       bool  // the requester pays
+	document      bool  // the body is a document that was read completely
 
 	size    int64  // size of the object, for the access log
 	version string // version ID of the object, for the access log

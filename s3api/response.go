@@ -111,10 +111,10 @@ func (r *request) respond(resp *response, err error) {
 	case resp.slow != nil:
 		r.delayResponse(-1)
 		h.SetContentType(cmp.Or(resp.slowType, xmlType))
-		r.fctx.Response.SetBodyStream(&tracked{r: r, slow: resp.slow}, -1)
+		r.fctx.Response.SetBodyStream(&trackedBody{r: r, slow: resp.slow}, -1)
 		return // the stream calls finish when it ends
 	case resp.body != nil:
-		r.fctx.Response.SetBodyStream(&tracked{r: r, body: resp.body, size: resp.length}, int(resp.length))
+		r.fctx.Response.SetBodyStream(&trackedBody{r: r, body: resp.body, size: resp.length}, int(resp.length))
 		return
 	case r.method == http.MethodHead:
 		h.SetContentLength(int(resp.length))
@@ -229,9 +229,9 @@ func (r *request) resourceType() string {
 	return logResource(r)
 }
 
-// tracked wraps a streamed response body to count its bytes and record errors. Closing it finishes the request, and
+// trackedBody wraps a streamed response body to count its bytes and record errors. Closing it finishes the request, and
 // fasthttp always closes it.
-type tracked struct {
+type trackedBody struct {
 	r    *request
 	body object.Body
 	size int64 // size of body
@@ -240,7 +240,7 @@ type tracked struct {
 	err  error
 }
 
-func (t *tracked) Read(p []byte) (int, error) {
+func (t *trackedBody) Read(p []byte) (int, error) {
 	var n int
 	var err error
 	if t.body != nil {
@@ -256,7 +256,7 @@ func (t *tracked) Read(p []byte) (int, error) {
 }
 
 // WriteTo passes the connection to the body, which can then write its blocks without an additional copy.
-func (t *tracked) WriteTo(w io.Writer) (n int64, err error) {
+func (t *trackedBody) WriteTo(w io.Writer) (n int64, err error) {
 	if t.body == nil {
 		// fasthttp sends this body with chunked encoding and calls Read. This code is only a fallback in case fasthttp
 		// changes.
@@ -272,7 +272,7 @@ func (t *tracked) WriteTo(w io.Writer) (n int64, err error) {
 		err, t.to.err = flushErr, flushErr
 	}
 	if t.to.err != nil {
-		t.r.left = t.to.err
+		t.r.disconnectErr = t.to.err
 	} else {
 		t.err = err
 	}
@@ -308,7 +308,7 @@ func (t *clientWriter) Write(p []byte) (int, error) {
 }
 
 // Close closes the body and ends the request.
-func (t *tracked) Close() error {
+func (t *trackedBody) Close() error {
 	var err error
 	if t.body != nil {
 		err = t.body.Close()
@@ -318,7 +318,7 @@ func (t *tracked) Close() error {
 	if t.r.failure == nil {
 		if e := errors.Join(t.err, err); e != nil {
 			// The status was already sent. fasthttp closes the connection, and the log shows the error.
-			t.r.cut = true
+			t.r.truncated = true
 			t.r.failure = s3err.From(e)
 			if t.r.failure.Cause == nil {
 				t.r.failure = t.r.failure.WithCause(e)

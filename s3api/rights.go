@@ -8,23 +8,25 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
-// rights is a row of the permission table: the IAM actions that an operation requires, and the parts of the request
-// that it uses. Policies and the audit log see only those parts, so a header that has no effect cannot satisfy a policy
-// condition. The handler gets no other query parameters, so it cannot act on one that they did not see.
+// permissions is a row of the permission table: the IAM actions that an operation requires, and the parts of the
+// request that it uses. Policies and the audit log see only those parts, so a header that has no effect cannot satisfy
+// a policy condition. The handler gets no other query parameters, so it cannot act on one that they did not see.
 //
 // Package object authorizes most actions itself, because it knows owners, tags and versions. Table-driven tests check
 // that each operation requires exactly the actions in its row.
-type rights struct {
-	action    string    // always needed; "" for operations that are open to everybody
-	onVersion string    // needed instead of action if the request names a version; "" if action applies to versions too
-	further   []further // needed in addition
-	headers   []string  // the headers with a condition key, in lower case
-	params    []string  // query parameters other than those that select the operation; a trailing * matches any suffix
-	creates   string    // value of s3:ObjectCreationOperation; "" if the operation does not have the key
+type permissions struct {
+	action string // always needed; "" for operations that are open to everybody
+	// Needed instead of action if the request names a version; "" if action applies to versions too.
+	onVersion    string
+	extraActions []extraAction // needed in addition
+	headers      []string      // the headers with a condition key, in lower case
+	// Query parameters other than those that select the operation; a trailing * matches any suffix.
+	params  []string
+	creates string // value of s3:ObjectCreationOperation; "" if the operation does not have the key
 }
 
-// further is an action that an operation needs in addition to its own.
-type further struct {
+// extraAction is an action that an operation needs in addition to its own.
+type extraAction struct {
 	action string
 	with   string // the header that makes the action necessary; "" if it always is
 }
@@ -41,9 +43,9 @@ const (
 	hdrCustomerAlgorithm   = customerPrefix + "algorithm"
 )
 
-// rightsTable returns the permissions of all operations that have a handler, by name. Source: Amazon S3 User Guide,
+// permissionTable returns the permissions of all operations that have a handler, by name. Source: Amazon S3 User Guide,
 // "Required permissions for Amazon S3 API operations", and the Service Authorization Reference.
-func rightsTable() map[string]rights {
+func permissionTable() map[string]permissions {
 	var (
 		version  = []string{"versionId"}
 		listing  = []string{"prefix", "delimiter", "encoding-type"}
@@ -62,17 +64,17 @@ func rightsTable() map[string]rights {
 			"x-amz-storage-class", "x-amz-website-redirect-location",
 		}
 
-		compares  = []further{{"s3:GetObject", hdrIfMatch}}
-		copies    = []further{{"s3:GetObject", ""}}
-		bypasses  = []further{{"s3:BypassGovernanceRetention", "x-amz-bypass-governance-retention"}}
-		describes = []further{
+		compares  = []extraAction{{"s3:GetObject", hdrIfMatch}}
+		copies    = []extraAction{{"s3:GetObject", ""}}
+		bypasses  = []extraAction{{"s3:BypassGovernanceRetention", "x-amz-bypass-governance-retention"}}
+		describes = []extraAction{
 			{"s3:PutObjectAcl", hdrACL}, {"s3:PutObjectTagging", hdrTagging}, {"s3:PutObjectRetention", hdrLockMode},
 			{"s3:PutObjectLegalHold", hdrLockHold},
 		}
 
-		replicates = []further{{"s3:ReplicateObject", hdrReplication}}
+		replicates = []extraAction{{"s3:ReplicateObject", hdrReplication}}
 	)
-	t := map[string]rights{
+	t := map[string]permissions{
 		"ListBuckets": {action: "s3:ListAllMyBuckets",
 			params: []string{"prefix", "bucket-region", "max-buckets", "continuation-token"}},
 		"ListTagsForResource": {action: "s3:ListTagsForResource"},
@@ -81,7 +83,7 @@ func rightsTable() map[string]rights {
 
 		"CreateBucket": {action: "s3:CreateBucket",
 			headers: slices.Concat(acl, []string{"x-amz-object-ownership", "x-amz-bucket-namespace"}),
-			further: []further{
+			extraActions: []extraAction{
 				{"s3:PutBucketAcl", hdrACL}, {"s3:PutBucketOwnershipControls", "x-amz-object-ownership"},
 				{"s3:PutBucketObjectLockConfiguration", "x-amz-bucket-object-lock-enabled"},
 				{"s3:PutBucketVersioning", "x-amz-bucket-object-lock-enabled"},
@@ -102,32 +104,34 @@ func rightsTable() map[string]rights {
 		"ListMultipartUploads": {action: "s3:ListBucketMultipartUploads",
 			params: slices.Concat(listing, []string{"max-uploads", "key-marker", "upload-id-marker"})},
 
-		"PutObject": {action: "s3:PutObject", further: slices.Concat(describes, compares, replicates), creates: "true",
+		"PutObject": {action: "s3:PutObject", extraActions: slices.Concat(describes, compares, replicates),
+			creates: "true",
 			headers: slices.Concat(acl, stored, ifs)},
-		"PostObject": {action: "s3:PutObject", further: describes, creates: "true",
+		"PostObject": {action: "s3:PutObject", extraActions: describes, creates: "true",
 			headers: slices.Concat(acl[:1], stored)},
-		"CopyObject": {action: "s3:PutObject", further: slices.Concat(copies, describes, compares), creates: "true",
+		"CopyObject": {action: "s3:PutObject", extraActions: slices.Concat(copies, describes, compares),
+			creates: "true",
 			headers: slices.Concat(acl, stored, ifs, source,
 				[]string{"x-amz-metadata-directive", hdrAnnotationDirective}),
 			params: []string{hdrAnnotationDirective}},
 		"RenameObject": {action: "s3:PutObject", creates: "true", headers: ifs,
-			further: slices.Concat(copies, []further{{"s3:DeleteObject", ""}}, compares)},
+			extraActions: slices.Concat(copies, []extraAction{{"s3:DeleteObject", ""}}, compares)},
 		"DeleteObject": {action: "s3:DeleteObject", onVersion: "s3:DeleteObjectVersion", params: version,
-			further: slices.Concat(compares, bypasses, []further{{"s3:ReplicateDelete", hdrReplication}}),
-			headers: ifs[:1]},
-		"DeleteObjects": {action: "s3:DeleteObject", onVersion: "s3:DeleteObjectVersion", further: bypasses},
+			extraActions: slices.Concat(compares, bypasses, []extraAction{{"s3:ReplicateDelete", hdrReplication}}),
+			headers:      ifs[:1]},
+		"DeleteObjects": {action: "s3:DeleteObject", onVersion: "s3:DeleteObjectVersion", extraActions: bypasses},
 
 		"GetObject":  {action: "s3:GetObject", onVersion: "s3:GetObjectVersion", headers: customer, params: reading},
 		"HeadObject": {action: "s3:GetObject", onVersion: "s3:GetObjectVersion", headers: customer, params: reading},
 		"SelectObjectContent": {action: "s3:GetObject", onVersion: "s3:GetObjectVersion", headers: customer,
 			params: []string{"versionId", "select-type"}},
 		"GetObjectAttributes": {action: "s3:GetObjectAttributes", onVersion: "s3:GetObjectVersionAttributes",
-			further: copies, headers: customer, params: version},
+			extraActions: copies, headers: customer, params: version},
 		"GetObjectTorrent":       {action: "s3:GetObject"},
 		"RestoreObject":          {action: "s3:RestoreObject", params: version},
 		"UpdateObjectEncryption": {action: "s3:UpdateObjectEncryption", params: version},
 		"GetObjectRetention":     {action: "s3:GetObjectRetention", params: version},
-		"PutObjectRetention":     {action: "s3:PutObjectRetention", further: bypasses, params: version},
+		"PutObjectRetention":     {action: "s3:PutObjectRetention", extraActions: bypasses, params: version},
 		"GetObjectLegalHold":     {action: "s3:GetObjectLegalHold", params: version},
 		"PutObjectLegalHold":     {action: "s3:PutObjectLegalHold", params: version},
 
@@ -157,20 +161,21 @@ func rightsTable() map[string]rights {
 			params: []string{"versionId", "annotation-prefix", "max-annotation-results", "continuation-token"}},
 
 		// Package object adds the condition keys of CreateMultipartUpload to the requests that write to the upload.
-		"CreateMultipartUpload": {action: "s3:PutObject", further: slices.Concat(describes, replicates),
+		"CreateMultipartUpload": {action: "s3:PutObject", extraActions: slices.Concat(describes, replicates),
 			creates: "false", headers: slices.Concat(acl, stored)},
 		"UploadPart": {action: "s3:PutObject", creates: "false", headers: customer},
-		"UploadPartCopy": {action: "s3:PutObject", further: copies, creates: "false",
+		"UploadPartCopy": {action: "s3:PutObject", extraActions: copies, creates: "false",
 			headers: slices.Concat(customer, source)},
-		"CompleteMultipartUpload": {action: "s3:PutObject", further: compares, creates: "true",
+		"CompleteMultipartUpload": {action: "s3:PutObject", extraActions: compares, creates: "true",
 			headers: slices.Concat(customer, ifs)},
 		"AbortMultipartUpload": {action: "s3:AbortMultipartUpload"},
 		"ListParts": {action: "s3:ListMultipartUploadParts",
 			params: []string{"max-parts", "part-number-marker", "encoding-type"}},
-		"GetPart": {action: "s3:GetObject", further: []further{{"s3:GetIncompleteUpload", ""}},
+		"GetPart": {action: "s3:GetObject", extraActions: []extraAction{{"s3:GetIncompleteUpload", ""}},
 			params: []string{"uploadId", "partNumber"}},
 
-		"PutBucketReplication":  {action: "s3:PutReplicationConfiguration", further: []further{{"iam:PassRole", ""}}},
+		"PutBucketReplication": {action: "s3:PutReplicationConfiguration",
+			extraActions: []extraAction{{"iam:PassRole", ""}}},
 		"DeleteBucketPolicy":    {action: "s3:DeleteBucketPolicy"},
 		"DeleteBucketWebsite":   {action: "s3:DeleteBucketWebsite"},
 		"DeleteBucketLifecycle": {action: "s3:PutLifecycleConfiguration"},
@@ -178,17 +183,17 @@ func rightsTable() map[string]rights {
 		"DeleteBucketMetadataConfiguration":      {action: "s3:DeleteBucketMetadataTableConfiguration"},
 		"DeleteBucketMetadataTableConfiguration": {action: "s3:DeleteBucketMetadataTableConfiguration"},
 	}
-	addConfigurationRights(t)
+	addConfigurationPermissions(t)
 	return t
 }
 
-// addConfigurationRights adds the rows that t lacks for the configurations of buckets and accounts. They follow a
+// addConfigurationPermissions adds the rows that t lacks for the configurations of buckets and accounts. They follow a
 // pattern: GetX needs s3:GetY, and both PutX and DeleteX need s3:PutY.
-func addConfigurationRights(t map[string]rights) {
+func addConfigurationPermissions(t map[string]permissions) {
 	add := func(x, y string, params ...string) {
 		for verb, needs := range map[string]string{"Get": "s3:Get", "Put": "s3:Put", "Delete": "s3:Put"} {
 			if _, ok := t[verb+x]; !ok {
-				t[verb+x] = rights{action: needs + y, params: params}
+				t[verb+x] = permissions{action: needs + y, params: params}
 			}
 		}
 	}
@@ -219,7 +224,7 @@ func addConfigurationRights(t map[string]rights) {
 	for _, kind := range []string{"Analytics", "IntelligentTiering", "Inventory", "Metrics"} {
 		y := kind + "Configuration"
 		add("Bucket"+y, y, "id")
-		t["ListBucket"+y+"s"] = rights{action: "s3:Get" + y, params: []string{"continuation-token"}}
+		t["ListBucket"+y+"s"] = permissions{action: "s3:Get" + y, params: []string{"continuation-token"}}
 	}
 }
 

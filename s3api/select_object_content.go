@@ -44,7 +44,7 @@ func selectObjectContent(r *request) (*response, error) {
 	}
 	res, err := r.srv.objects.Get(r.ctx, r.who, &get)
 	if err != nil {
-		place.leave()
+		place.release()
 		return nil, err
 	}
 	s := &selectStream{r: r, slot: place, body: res.Body, progress: doc.RequestProgress.Enabled}

@@ -61,9 +61,9 @@ func (s *selects) enter(account string) (*selectSlot, error) {
 	return &selectSlot{all: s, account: account}, nil
 }
 
-func (p *selectSlot) leave() {
+func (p *selectSlot) release() {
 	p.once.Do(func() {
-		p.all.open.Give(p.account, 1)
+		p.all.open.Release(p.account, 1)
 		if p.account == throttle.Anonymous {
 			<-p.all.anonymous
 		}

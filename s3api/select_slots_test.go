@@ -18,7 +18,7 @@ func TestAnAccountCannotTakeAllSlotsForQueries(t *testing.T) {
 		t.Errorf("two accounts got %d and %d of 32 slots, want 16 and 8", len(a), len(b))
 	}
 	for _, slot := range append(a, b...) {
-		slot.leave()
+		slot.release()
 	}
 	if anonymous := take(""); len(anonymous) != 8 {
 		t.Errorf("anonymous callers got %d slots, want 8", len(anonymous))

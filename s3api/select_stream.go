@@ -127,6 +127,6 @@ func (s *selectStream) Read(p []byte) (int, error) {
 
 // Close stops the query. It is also called if the client has disconnected.
 func (s *selectStream) Close() error {
-	s.slot.leave()
+	s.slot.release()
 	return s.body.Close()
 }

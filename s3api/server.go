@@ -74,7 +74,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	v, err := sigv4.New(sigv4.Config{
 		Protocol: sigv4.S3, Region: cfg.Region, StrictRegion: cfg.StrictRegion, DisableV2: cfg.DisableV2,
-		DenyOddExpires: cfg.Dialect.OddExpiresDenied,
+		DenyInvalidExpires: cfg.Dialect.InvalidExpiresDenied,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("s3api: %w", err)
@@ -119,8 +119,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return errors.Join(err, s.Drain(ctx))
 }
 
-// lastLogs is the timeout for delivering access logs during Shutdown.
-const lastLogs = 5 * time.Second
+// finalLogTimeout is the timeout for delivering access logs during Shutdown.
+const finalLogTimeout = 5 * time.Second
 
 // Drain waits for operations that continue after their response has begun, and cancels them if ctx is done first. Then
 // it delivers the access logs. Shutdown calls it. A server that is used with the listener of another one must call it
@@ -134,7 +134,7 @@ func (s *Server) Drain(ctx context.Context) error {
 	defer s.cancel()
 	// Deliver the records of completed requests even if ctx is done.
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLogs)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalLogTimeout)
 		defer cancel()
 		s.accessLog.Close(ctx)
 	}()
@@ -230,11 +230,11 @@ func (s *Server) admit(fctx *fasthttp.RequestCtx) (*request, error) {
 	if err == nil && r.op.auth == byForm {
 		return r, nil // the handler authenticates the caller from the form
 	}
-	return r, cmp.Or(r.awaitTurn(), err)
+	return r, cmp.Or(r.awaitSlot(), err)
 }
 
-// awaitTurn waits for admission under the limits of the caller's account, and returns SlowDown if it is refused.
-func (r *request) awaitTurn() error {
+// lockMerge waits for admission under the limits of the caller's account, and returns SlowDown if it is refused.
+func (r *request) awaitSlot() error {
 	if !httpd.Admit(r.fctx, r.who.AccountID, throttle.Streamed) {
 		return s3err.New(s3err.SlowDown)
 	}

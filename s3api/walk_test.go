@@ -70,10 +70,10 @@ func TestEveryOperationNeedsExactlyItsRights(t *testing.T) {
 func (w *walker) seen(a response) (keys map[string][]string, record string) {
 	w.t.Helper()
 	e := w.events.waitFor(w.t, a.header.Get("x-amz-request-id"))
-	if e.Principal.Facts == nil {
+	if e.Principal.ContextKeys == nil {
 		w.t.Fatalf("the request was not authenticated: %d %s", a.status, a.body)
 	}
-	keys = e.Principal.Facts.Conditions()
+	keys = e.Principal.ContextKeys.Conditions()
 	delete(keys, "s3:signatureage")
 	members := e.Input.Members()
 	delete(members, "document") // a request that is refused for a header has none

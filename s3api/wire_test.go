@@ -369,7 +369,7 @@ func TestInterruptedDownloadsLeakNothing(t *testing.T) {
 		for _, ev := range f.events.list {
 			if ev.Operation == "GetObject" {
 				left++
-				if ev.Status != 200 || ev.Err == nil || ev.Code != "" || ev.Cut || ev.BytesOut >= 8<<20 {
+				if ev.Status != 200 || ev.Err == nil || ev.Code != "" || ev.Truncated || ev.BytesOut >= 8<<20 {
 					t.Errorf("event of an interrupted download = %+v, want status 200, a client error and a "+
 						"partial body", ev)
 				}

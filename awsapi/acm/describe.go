@@ -122,9 +122,10 @@ func listCertificates(
 		if err != nil {
 			return err
 		}
-		if s := summarize(d); passes(in.CertificateStatuses, *s.Status) && passes(f.KeyTypes, *s.KeyAlgorithm) &&
-			passes(f.KeyUsage, s.KeyUsages...) && passes(f.ExtendedKeyUsage, s.ExtendedKeyUsages...) &&
-			passes(in.CertificateKeyPairOrigins, *s.CertificateKeyPairOrigin) &&
+		if s := summarize(d); matchesFilter(in.CertificateStatuses, *s.Status) &&
+			matchesFilter(f.KeyTypes, *s.KeyAlgorithm) &&
+			matchesFilter(f.KeyUsage, s.KeyUsages...) && matchesFilter(f.ExtendedKeyUsage, s.ExtendedKeyUsages...) &&
+			matchesFilter(in.CertificateKeyPairOrigins, *s.CertificateKeyPairOrigin) &&
 			f.ExportOption != "ENABLED" && f.ManagedBy == "" {
 			out.CertificateSummaryList = append(out.CertificateSummaryList, s)
 		}
@@ -132,7 +133,7 @@ func listCertificates(
 	return err
 }
 
-// passes reports whether a filter is empty or has one of the values.
-func passes(filter []string, values ...string) bool {
+// matchesFilter reports whether a filter is empty or has one of the values.
+func matchesFilter(filter []string, values ...string) bool {
 	return len(filter) == 0 || slices.ContainsFunc(values, func(v string) bool { return slices.Contains(filter, v) })
 }

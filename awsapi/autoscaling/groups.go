@@ -259,7 +259,7 @@ func describeScalingActivities(
 		func(p *page[model.Activity]) error {
 			return c.AutoScaling.EachActivity(ctx, c.Account(), opt.Value(in.AutoScalingGroupName), p.After,
 				func(position string, a *autoscaling.Activity) bool {
-					return !selects(in.ActivityIds, a.ID) || p.add(c.encodeActivity(a), position)
+					return !matchesFilter(in.ActivityIds, a.ID) || p.add(c.encodeActivity(a), position)
 				})
 		})
 	return &model.ActivitiesType{Activities: items, NextToken: next}, err

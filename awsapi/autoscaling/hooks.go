@@ -38,7 +38,7 @@ func describeLifecycleHooks(
 		return nil, err
 	}
 	hooks := slices.DeleteFunc(g.Hooks,
-		func(h autoscaling.Hook) bool { return !selects(in.LifecycleHookNames, h.Name) })
+		func(h autoscaling.Hook) bool { return !matchesFilter(in.LifecycleHookNames, h.Name) })
 	encode := func(h autoscaling.Hook) model.LifecycleHook {
 		return model.LifecycleHook{
 			AutoScalingGroupName: &g.Name, LifecycleHookName: &h.Name, LifecycleTransition: &h.Transition,

@@ -43,7 +43,7 @@ func describeAutoScalingInstances(
 		return p.eachGroup(ctx, c, groups, func(g *autoscaling.Group) {
 			slices.SortFunc(g.Members, func(a, b *autoscaling.Member) int { return strings.Compare(a.ID, b.ID) })
 			for _, m := range g.Members {
-				if !selects(in.InstanceIds, m.ID) {
+				if !matchesFilter(in.InstanceIds, m.ID) {
 					continue
 				}
 				i := c.encodeMember(m)

@@ -147,7 +147,7 @@ func describePolicies(ctx context.Context, c *call, in *model.DescribePoliciesTy
 	items, next, err := paged(c, in.NextToken, in.MaxRecords, func(page *page[model.ScalingPolicy]) error {
 		return page.inGroup(ctx, c, in.AutoScalingGroupName, func(g *autoscaling.Group) {
 			for _, p := range g.Policies {
-				if selects(in.PolicyNames, p.Name, p.ARN) && selects(in.PolicyTypes, p.Type) {
+				if matchesFilter(in.PolicyNames, p.Name, p.ARN) && matchesFilter(in.PolicyTypes, p.Type) {
 					out, err := encodePolicy(g.Name, p)
 					out.Alarms, unread = opt.Map(alarms[p.ARN], c.encodeAlarm), cmp.Or(unread, err)
 					page.add(out, g.Name, p.Name)

@@ -55,7 +55,7 @@ func describeInstanceRefreshes(
 	items, next, err := paged(c, in.NextToken, in.MaxRecords, func(p *page[model.InstanceRefresh]) error {
 		return p.inGroup(ctx, c, in.AutoScalingGroupName, func(g *autoscaling.Group) {
 			for _, r := range g.Refreshes {
-				if selects(in.InstanceRefreshIds, r.ID) {
+				if matchesFilter(in.InstanceRefreshIds, r.ID) {
 					p.add(encodeRefresh(g.Name, r), fmt.Sprintf("%016x", ^uint64(r.Start.UnixMilli())))
 				}
 			}

@@ -83,7 +83,7 @@ func describeScheduledActions(
 ) (*model.ScheduledActionsType, error) {
 	wanted := func(a autoscaling.Schedule) bool {
 		if in.ScheduledActionNames != nil {
-			return selects(in.ScheduledActionNames, a.Name)
+			return matchesFilter(in.ScheduledActionNames, a.Name)
 		}
 		return !a.Next.Before(opt.Value(in.StartTime)) && (in.EndTime == nil || !a.Next.After(*in.EndTime))
 	}

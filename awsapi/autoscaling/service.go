@@ -177,7 +177,7 @@ func optionalTime(t time.Time) *time.Time {
 // assign sets a field if the request has a value for it.
 func assign[T any](field, given *T) { *field = *cmp.Or(given, field) }
 
-// selects reports whether a filter list is empty or contains one of the values.
-func selects(list []string, values ...string) bool {
+// matchesFilter reports whether a filter list is empty or contains one of the values.
+func matchesFilter(list []string, values ...string) bool {
 	return len(list) == 0 || slices.ContainsFunc(values, func(v string) bool { return slices.Contains(list, v) })
 }

@@ -86,8 +86,8 @@ func isGroupFilter(name string) bool {
 // hasTag reports whether g matches a DescribeAutoScalingGroups tag filter.
 func hasTag(g *autoscaling.Group, f model.Filter) bool {
 	return slices.ContainsFunc(g.Tags, func(t autoscaling.Tag) bool {
-		return *f.Name == "tag-key" && selects(f.Values, t.Key) ||
-			(*f.Name == "tag-value" || *f.Name == "tag:"+t.Key) && selects(f.Values, t.Value)
+		return *f.Name == "tag-key" && matchesFilter(f.Values, t.Key) ||
+			(*f.Name == "tag-value" || *f.Name == "tag:"+t.Key) && matchesFilter(f.Values, t.Value)
 	})
 }
 
@@ -101,7 +101,7 @@ func describeTags(ctx context.Context, c *call, in *model.DescribeTagsType) (*mo
 		return p.eachGroup(ctx, c, nil, func(g *autoscaling.Group) {
 			for _, t := range encodeTags(g) {
 				fields := []string{g.Name, *t.Key, *t.Value, strconv.FormatBool(*t.PropagateAtLaunch)}
-				excludes := func(f model.Filter) bool { return !selects(f.Values, fields[field(*f.Name)]) }
+				excludes := func(f model.Filter) bool { return !matchesFilter(f.Values, fields[field(*f.Name)]) }
 				if !slices.ContainsFunc(in.Filters, excludes) {
 					p.add(t, g.Name, *t.Key)
 				}

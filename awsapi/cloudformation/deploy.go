@@ -161,7 +161,7 @@ func createStack(ctx context.Context, c *call, in *model.CreateStackInput) (*mod
 	switch {
 	case err != nil:
 		return nil, err
-	case st.Repeats(&op):
+	case st.IsRetry(&op):
 		return &model.CreateStackOutput{StackId: &st.ARN, OperationId: &st.Operation.ID}, nil
 	case c.stored():
 		return nil, errs.New(errs.Exists, "AlreadyExistsException", "Stack [%s] already exists", st.Name)
@@ -197,7 +197,7 @@ func findUpdatedStack(ctx context.Context, c *call, in *model.UpdateStackInput) 
 func updateStack(ctx context.Context, c *call, in *model.UpdateStackInput) (*model.UpdateStackOutput, error) {
 	st := c.stack
 	op, who, err := c.operation(ctx)
-	if err != nil || st.Repeats(&op) {
+	if err != nil || st.IsRetry(&op) {
 		return &model.UpdateStackOutput{StackId: &st.ARN, OperationId: &st.Operation.ID}, err
 	}
 	if err := st.CheckUpdatable(); err != nil {

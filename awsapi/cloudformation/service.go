@@ -35,7 +35,7 @@ type service struct {
 	*provider.Provider
 	env     awsapi.Environment
 	stacks  *stack.Service
-	parsers *controller.Turns
+	parsers *controller.FairSemaphore
 }
 
 // call is one request.
@@ -68,9 +68,9 @@ func do[In query.Decodable, Out queryserver.Result](
 	return awshttp.NewAction(find, perform)
 }
 
-// inTurn applies fair queuing to the actions that evaluate a template, which can take a CPU core and about 100 MB. None
-// of these actions invokes another.
-func inTurn(run action) action {
+// withFairQueuing applies fair queuing to the actions that evaluate a template, which can take a CPU core and about 100
+// MB. None of these actions invokes another.
+func withFairQueuing(run action) action {
 	return func(ctx context.Context, c *call) (out any, _ error) {
 		err := c.parsers.Do(controller.ForAccount(ctx, c.Who.AccountID), func() (err error) {
 			out, err = run(ctx, c)
@@ -85,7 +85,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 		Region: env.Region, Tables: env.Tables, IAM: env.IAM, Pauses: env.Pauses},
 	}
 	s.Provider, s.stacks.Cloud = provider.New(env, s.stacks), s
-	s.parsers = controller.NewTurns(2, controller.SpareSlots)
+	s.parsers = controller.NewFairSemaphore(2, controller.SpareSlots)
 	env.Background("stacks", s.stacks.Run)
 	all := sync.OnceValue(actions)
 	return queryserver.New(env.Config, queryserver.Service{
@@ -112,8 +112,8 @@ func actions() map[string]action {
 	return map[string]action{
 		"CancelUpdateStack":                 do(onStack, cancelUpdateStack),
 		"ContinueUpdateRollback":            do(onStack, continueUpdateRollback),
-		"CreateChangeSet":                   inTurn(do(findChangeSetTarget, createChangeSet)),
-		"CreateStack":                       inTurn(do(findNewStack, createStack)),
+		"CreateChangeSet":                   withFairQueuing(do(findChangeSetTarget, createChangeSet)),
+		"CreateStack":                       withFairQueuing(do(findNewStack, createStack)),
 		"DeleteChangeSet":                   do(onAnyChangeSet, deleteChangeSet),
 		"DeleteStack":                       do(onAnyStack, deleteStack),
 		"DescribeAccountLimits":             do(onAccount, describeAccountLimits),
@@ -127,10 +127,10 @@ func actions() map[string]action {
 		"DescribeStacks":                    do(onStackIfNamed, describeStacks),
 		"DetectStackDrift":                  do(onStack, detectStackDrift),
 		"DetectStackResourceDrift":          do(onStack, detectStackResourceDrift),
-		"ExecuteChangeSet":                  inTurn(do(onChangeSet, executeChangeSet)),
+		"ExecuteChangeSet":                  withFairQueuing(do(onChangeSet, executeChangeSet)),
 		"GetStackPolicy":                    do(onStack, getStackPolicy),
 		"GetTemplate":                       do(onStackOrChangeSet, getTemplate),
-		"GetTemplateSummary":                inTurn(do(onStackIfNamed, getTemplateSummary)),
+		"GetTemplateSummary":                withFairQueuing(do(onStackIfNamed, getTemplateSummary)),
 		"ListChangeSets":                    do(onStack, listChangeSets),
 		"ListExports":                       do(onAccount, listExports),
 		"ListHookResults":                   do(onAccount, listHookResults),
@@ -140,9 +140,9 @@ func actions() map[string]action {
 		"RollbackStack":                     do(onStack, rollbackStack),
 		"SetStackPolicy":                    do(onStack, setStackPolicy),
 		"SignalResource":                    do(onStackOrOwn, signalResource),
-		"UpdateStack":                       inTurn(do(findUpdatedStack, updateStack)),
+		"UpdateStack":                       withFairQueuing(do(findUpdatedStack, updateStack)),
 		"UpdateTerminationProtection":       do(onStack, updateTerminationProtection),
-		"ValidateTemplate":                  inTurn(do(onAccount, validateTemplate)),
+		"ValidateTemplate":                  withFairQueuing(do(onAccount, validateTemplate)),
 	}
 }
 

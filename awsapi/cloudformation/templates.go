@@ -24,8 +24,8 @@ func getTemplate(ctx context.Context, c *call, in *model.GetTemplateInput) (*mod
 	return &model.GetTemplateOutput{TemplateBody: &body, StagesAvailable: []string{"Original", "Processed"}}, nil
 }
 
-// givenTemplate parses the named stack's template or, if there is no stack, the template in the request.
-func (c *call) givenTemplate(ctx context.Context) (*template.Template, error) {
+// requestedTemplate parses the named stack's template or, if there is no stack, the template in the request.
+func (c *call) requestedTemplate(ctx context.Context) (*template.Template, error) {
 	if c.stack != nil {
 		v, err := c.stacks.VersionWithBody(ctx, c.stack, "")
 		if err != nil || v.Body.Original == "" {
@@ -50,7 +50,7 @@ func (c *call) givenTemplate(ctx context.Context) (*template.Template, error) {
 func getTemplateSummary(
 	ctx context.Context, c *call, in *model.GetTemplateSummaryInput,
 ) (*model.GetTemplateSummaryOutput, error) {
-	t, err := c.givenTemplate(ctx)
+	t, err := c.requestedTemplate(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func optionalText(v any) *string {
 func validateTemplate(
 	ctx context.Context, c *call, _ *model.ValidateTemplateInput,
 ) (*model.ValidateTemplateOutput, error) {
-	t, err := c.givenTemplate(ctx)
+	t, err := c.requestedTemplate(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -70,10 +70,10 @@ func (c *Recorder) ObserveServiceCall(call *iam.ServiceCall) {
 
 // observe records an event. invokedBy is the service that has made the call, if any.
 func (c *Recorder) observe(e *awshttp.Event, invokedBy string) {
-	log, data, name := c.Management, aboutObjects(e) && invokedBy == "", e.Operation[strings.IndexByte(e.Operation,
+	log, data, name := c.Management, isDataEvent(e) && invokedBy == "", e.Operation[strings.IndexByte(e.Operation,
 		':')+1:]
 	// Unauthenticated callers cannot fill the management log, except by changes that a policy allows them.
-	if data || e.Account == "" && (e.Code != "" || readOnly(name)) || name == "Unknown" || operatorReads(e) {
+	if data || e.Account == "" && (e.Code != "" || readOnly(name)) || name == "Unknown" || isRoutineAdminRead(e) {
 		log = c.Data
 	}
 	var uses []iam.ServiceUse
@@ -164,8 +164,8 @@ func Gap(region, account, node, since string) *audit.Record {
 	}
 }
 
-// aboutObjects reports whether a call is what CloudTrail calls a data event.
-func aboutObjects(e *awshttp.Event) bool {
+// isDataEvent reports whether a call is what CloudTrail calls a data event.
+func isDataEvent(e *awshttp.Event) bool {
 	if e.Key != "" {
 		return true
 	}
@@ -183,9 +183,9 @@ func aboutObjects(e *awshttp.Event) bool {
 	return false
 }
 
-// operatorReads reports whether a call is a routine, high-volume read: an admin command scanning all accounts, or the
-// console polling the server's state.
-func operatorReads(e *awshttp.Event) bool {
+// isRoutineAdminRead reports whether a call is a routine, high-volume read: an admin command scanning all accounts, or
+// the console polling the server's state.
+func isRoutineAdminRead(e *awshttp.Event) bool {
 	if e.Service == "admin" {
 		// GetOwnAccess is always recorded, because it is how a thief would find out what a stolen key can do.
 		return e.Method == "GET" && e.Code == "" && !strings.HasSuffix(e.Operation, ":GetOwnAccess")
@@ -231,7 +231,7 @@ func (c *Recorder) record(t *translator, e *awshttp.Event, name string, data boo
 	}
 	w := cleaner{record: r, refused: e.Code != "" && e.Status < 500} // after a server error the call may have an effect
 	if e.Principal != nil {
-		w.secrets, _ = e.Principal.Facts.(awshttp.Redactor)
+		w.secrets, _ = e.Principal.ContextKeys.(awshttp.Redactor)
 	}
 	var request map[string]any
 	if e.Input != nil && name != "Unknown" { // nobody knows which parameters of an unknown call are secret

@@ -43,7 +43,7 @@ func Service() awsapi.Service {
 
 func open(env awsapi.Environment) (awshttp.Service, error) {
 	s, m := &service{env.Metrics, env.Alarms, env.Region}, model.Service()
-	readers := controller.NewTurns(4, controller.SpareSlots)
+	readers := controller.NewFairSemaphore(4, controller.SpareSlots)
 	m.Status = map[errs.Reason]int{alarm.NotFound: 404, noSuchResource: 404}
 	return awsjson.New(env.Config, awsjson.API{
 		Model: m, Invalid: string(metric.ValidationError),
@@ -94,7 +94,7 @@ const readTimeout = 30 * time.Second
 // reading builds an action that reads metrics, without resource-level permissions. Calls are queued fairly between
 // accounts, because a small request can take a CPU core and tens of megabytes.
 func reading[In, Out any](
-	readers *controller.Turns, read func(ctx context.Context, account string, in *In) (*Out, error),
+	readers *controller.FairSemaphore, read func(ctx context.Context, account string, in *In) (*Out, error),
 ) awsjson.Action {
 	return awsjson.Do(awsjson.OnAccount, func(ctx context.Context, r *request, in *In) (out *Out, err error) {
 		ctx, cancel := context.WithTimeout(ctx, readTimeout)

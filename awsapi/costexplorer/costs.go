@@ -28,8 +28,8 @@ const (
 	noUnit                 = "N/A"
 )
 
-// sum is the total of one group's charges in one period.
-type sum struct {
+// groupTotal is the total of one group's charges in one period.
+type groupTotal struct {
 	period         int
 	keys           []string
 	cost, quantity decimal.Decimal
@@ -97,7 +97,7 @@ func (s *service) getCostAndUsage(
 	groups, badGroup := parseGroups(in.GroupBy)
 	request := *in
 	request.NextPageToken = nil
-	pager, badToken := newPager[*sum](request, in.NextPageToken, pageGroups)
+	pager, badToken := newPager[*groupTotal](request, in.NextPageToken, pageGroups)
 	if err := cmp.Or(badMetric, badGroup, badToken); err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (s *service) getCostAndUsage(
 	previous, _ := strconv.Atoi(pager.After[:min(len(pager.After), 4)]) // the period in which the last page has ended
 	first := max(0, min(previous, len(cuts)-1))
 	q.Start = cuts[first]
-	if err := s.sumUp(ctx, q, cuts, groups, pager); err != nil {
+	if err := s.aggregatePage(ctx, q, cuts, groups, pager); err != nil {
 		return nil, err
 	}
 	sums, last := pager.Items, len(cuts)-2
@@ -128,17 +128,19 @@ func (s *service) getCostAndUsage(
 		DimensionValueAttributes: []model.DimensionValuesWithAttributes{},
 	}
 	for period := first; period <= last; period++ {
-		n, _ := slices.BinarySearchFunc(sums, period+1, func(s *sum, next int) int { return s.period - next })
+		n, _ := slices.BinarySearchFunc(sums, period+1, func(s *groupTotal, next int) int { return s.period - next })
 		out.ResultsByTime = append(out.ResultsByTime, q.result(cuts[period], cuts[period+1], sums[:n], metrics))
 		sums = sums[n:]
 	}
 	return out, nil
 }
 
-// sumUp totals the query's charges by period and group, and fills a page with the totals. cuts holds the period
+// aggregatePage totals the query's charges by period and group, and fills a page with the totals. cuts holds the period
 // boundaries. Totals that sort beyond the page are dropped early to bound memory.
-func (s *service) sumUp(ctx context.Context, q *query, cuts []int64, by []attribute, page *awshttp.Pager[*sum]) error {
-	sums, last := map[string]*sum{}, "" // keyed by page position; positions after last have been dropped
+func (s *service) aggregatePage(
+	ctx context.Context, q *query, cuts []int64, by []attribute, page *awshttp.Pager[*groupTotal],
+) error {
+	sums, last := map[string]*groupTotal{}, "" // keyed by page position; positions after last have been dropped
 	err := s.each(ctx, q, func(i *item) error {
 		next, _ := slices.BinarySearch(cuts, i.Start+1)
 		keys := opt.Map(by, func(a attribute) string { return a(i) })
@@ -148,7 +150,7 @@ func (s *service) sumUp(ctx context.Context, q *query, cuts []int64, by []attrib
 		}
 		to := sums[position]
 		if to == nil {
-			to = &sum{period: next - 1, keys: keys, unit: i.Unit.Name}
+			to = &groupTotal{period: next - 1, keys: keys, unit: i.Unit.Name}
 			sums[position] = to
 		}
 		to.cost, to.quantity = to.cost.Add(i.Cost()), to.quantity.Add(i.Quantity)
@@ -157,7 +159,7 @@ func (s *service) sumUp(ctx context.Context, q *query, cuts []int64, by []attrib
 		}
 		if len(sums) > 2*pageGroups {
 			last = slices.Sorted(maps.Keys(sums))[pageGroups]
-			maps.DeleteFunc(sums, func(position string, _ *sum) bool { return position > last })
+			maps.DeleteFunc(sums, func(position string, _ *groupTotal) bool { return position > last })
 		}
 		return nil
 	})
@@ -168,14 +170,14 @@ func (s *service) sumUp(ctx context.Context, q *query, cuts []int64, by []attrib
 }
 
 // result builds the result for one period. As in AWS, Total is set only if there are no groups.
-func (q *query) result(start, end int64, sums []*sum, metrics []string) model.ResultByTime {
+func (q *query) result(start, end int64, sums []*groupTotal, metrics []string) model.ResultByTime {
 	format := func(at int64) *string { return new(time.Unix(at, 0).UTC().Format(layoutOf(q.step))) }
 	out := model.ResultByTime{
 		TimePeriod: &model.DateInterval{Start: format(start), End: format(end)}, Estimated: new(end > q.book.Closed),
 		Total: map[string]model.MetricValue{}, Groups: []model.Group{},
 	}
 	if len(sums) == 0 {
-		sums = []*sum{{unit: noUnit}}
+		sums = []*groupTotal{{unit: noUnit}}
 	}
 	currency := cmp.Or(q.book.Currency(start), noUnit)
 	for _, s := range sums {

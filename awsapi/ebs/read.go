@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	maxPage   = 10000
-	tokenLife = 7 * 24 * time.Hour // the block token lifetime in AWS
+	maxPage  = 10000
+	tokenTTL = 7 * 24 * time.Hour // the block token lifetime in AWS
 )
 
 // token returns the token for a block of a snapshot, and for the page that begins with it.
@@ -48,7 +48,7 @@ func (s *service) list(
 		return nil, out, err
 	}
 	out = model.ListSnapshotBlocksResponse{
-		ExpiryTime: &awsjson.Time{Time: r.Start.Add(tokenLife)}, VolumeSize: new(int64(snapshot.SizeGiB)),
+		ExpiryTime: &awsjson.Time{Time: r.Start.Add(tokenTTL)}, VolumeSize: new(int64(snapshot.SizeGiB)),
 		BlockSize: new(int(chunk.Size)),
 	}
 	if len(page) > size {

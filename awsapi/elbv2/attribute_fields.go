@@ -102,8 +102,8 @@ func (all attributes) set(key, value string) error {
 
 type attribute = struct{ Key, Value *string }
 
-// exchange sets the given attributes, and writes all attributes to out. The error lists every rejected attribute.
-func exchange[A ~attribute](all attributes, given []A, out *[]A) error {
+// applyAndList sets the given attributes, and writes all attributes to out. The error lists every rejected attribute.
+func applyAndList[A ~attribute](all attributes, given []A, out *[]A) error {
 	var refusals []error
 	seen := map[string]bool{}
 	for _, a := range given {

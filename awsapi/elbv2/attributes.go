@@ -129,38 +129,38 @@ func listenerAttributes(l *balancer.Listener) attributes {
 func describeLoadBalancerAttributes(
 	c *call, _ *model.DescribeLoadBalancerAttributesInput, out *model.DescribeLoadBalancerAttributesOutput,
 ) error {
-	return exchange(balancerAttributes(c.Resource.Balancer), nil, &out.Attributes)
+	return applyAndList(balancerAttributes(c.Resource.Balancer), nil, &out.Attributes)
 }
 
 func modifyLoadBalancerAttributes(
 	c *call, in *model.ModifyLoadBalancerAttributesInput, out *model.ModifyLoadBalancerAttributesOutput,
 ) error {
-	err := exchange(balancerAttributes(c.Resource.Balancer), in.Attributes, &out.Attributes)
+	err := applyAndList(balancerAttributes(c.Resource.Balancer), in.Attributes, &out.Attributes)
 	return balancer.Join(err, c.Resource.Balancer.CheckAttributes())
 }
 
 func describeTargetGroupAttributes(
 	c *call, _ *model.DescribeTargetGroupAttributesInput, out *model.DescribeTargetGroupAttributesOutput,
 ) error {
-	return exchange(groupAttributes(c.Resource.Group), nil, &out.Attributes)
+	return applyAndList(groupAttributes(c.Resource.Group), nil, &out.Attributes)
 }
 
 func modifyTargetGroupAttributes(
 	c *call, in *model.ModifyTargetGroupAttributesInput, out *model.ModifyTargetGroupAttributesOutput,
 ) error {
-	err := exchange(groupAttributes(c.Resource.Group), in.Attributes, &out.Attributes)
+	err := applyAndList(groupAttributes(c.Resource.Group), in.Attributes, &out.Attributes)
 	return balancer.Join(err, c.Resource.Group.CheckAttributes())
 }
 
 func describeListenerAttributes(
 	c *call, _ *model.DescribeListenerAttributesInput, out *model.DescribeListenerAttributesOutput,
 ) error {
-	return exchange(listenerAttributes(c.Resource.Listener), nil, &out.Attributes)
+	return applyAndList(listenerAttributes(c.Resource.Listener), nil, &out.Attributes)
 }
 
 func modifyListenerAttributes(
 	c *call, in *model.ModifyListenerAttributesInput, out *model.ModifyListenerAttributesOutput,
 ) error {
-	err := exchange(listenerAttributes(c.Resource.Listener), in.Attributes, &out.Attributes)
+	err := applyAndList(listenerAttributes(c.Resource.Listener), in.Attributes, &out.Attributes)
 	return balancer.Join(err, c.Resource.Listener.CheckAttributes())
 }

@@ -31,7 +31,7 @@ func (s *server) createAccessKey(
 		return nil, invalidInput("Only the operator can choose an access key.")
 	}
 	id, secret := cmp.Or(val(in.id), preset.Of(ctx).ID), cmp.Or(val(in.secret), preset.Of(ctx).Secret)
-	k, err := s.iam.CreateAccessKey(ctx, c.Account(), c.on.Name, id, iam.NewSecret(secret))
+	k, err := s.iam.CreateAccessKey(ctx, c.Account(), c.target.Name, id, iam.NewSecret(secret))
 	return &model.CreateAccessKeyResponse{AccessKey: &model.AccessKey{
 		UserName: &k.UserName, AccessKeyId: &k.ID, Status: encodeStatus(k.Off), SecretAccessKey: new(k.Secret.Reveal()),
 		CreateDate: &k.Created,
@@ -41,7 +41,7 @@ func (s *server) createAccessKey(
 func (s *server) listAccessKeys(
 	ctx context.Context, c *call, _ *model.ListAccessKeysRequest,
 ) (*model.ListAccessKeysResponse, error) {
-	all, err := s.iam.ListAccessKeys(ctx, c.Account(), c.on.Name)
+	all, err := s.iam.ListAccessKeys(ctx, c.Account(), c.target.Name)
 	out := new(model.ListAccessKeysResponse)
 	out.AccessKeyMetadata, out.IsTruncated, out.Marker = page(c, all, func(k iam.AccessKey) string {
 		return k.ID
@@ -49,14 +49,14 @@ func (s *server) listAccessKeys(
 	return out, err
 }
 
-func (s *server) updateAccessKey(ctx context.Context, c *call, in *model.UpdateAccessKeyRequest) (*done, error) {
+func (s *server) updateAccessKey(ctx context.Context, c *call, in *model.UpdateAccessKeyRequest) (*noResult, error) {
 	if err := cmp.Or(checkStatus(*in.Status), s.checkAccessKey(ctx, c, *in.AccessKeyId)); err != nil {
 		return nil, err
 	}
 	return nil, s.iam.SetAccessKey(ctx, *in.AccessKeyId, *in.Status == model.StatusTypeActive)
 }
 
-func (s *server) deleteAccessKey(ctx context.Context, c *call, in *model.DeleteAccessKeyRequest) (*done, error) {
+func (s *server) deleteAccessKey(ctx context.Context, c *call, in *model.DeleteAccessKeyRequest) (*noResult, error) {
 	if err := s.checkAccessKey(ctx, c, *in.AccessKeyId); err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (s *server) getAccessKeyLastUsed(
 	ctx context.Context, c *call, in *model.GetAccessKeyLastUsedRequest,
 ) (*model.GetAccessKeyLastUsedResponse, error) {
 	return &model.GetAccessKeyLastUsedResponse{
-		UserName: &c.on.Name, AccessKeyLastUsed: s.lastUsed(ctx, c, *in.AccessKeyId),
+		UserName: &c.target.Name, AccessKeyLastUsed: s.lastUsed(ctx, c, *in.AccessKeyId),
 	}, nil
 }
 
@@ -80,7 +80,7 @@ func (s *server) lastUsed(ctx context.Context, c *call, key string) *model.Acces
 
 // checkAccessKey returns an error if an access key does not belong to the user of the request.
 func (s *server) checkAccessKey(ctx context.Context, c *call, id string) error {
-	u, err := s.iam.User(ctx, c.Account(), c.on.Name)
+	u, err := s.iam.User(ctx, c.Account(), c.target.Name)
 	if err == nil && !slices.Contains(u.AccessKeys, id) {
 		return iam.NoAccessKey(id)
 	}

@@ -10,11 +10,15 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-func (s *server) createAccountAlias(ctx context.Context, c *call, in *model.CreateAccountAliasRequest) (*done, error) {
+func (s *server) createAccountAlias(
+	ctx context.Context, c *call, in *model.CreateAccountAliasRequest,
+) (*noResult, error) {
 	return nil, s.iam.SetAlias(ctx, c.Account(), *in.AccountAlias)
 }
 
-func (s *server) deleteAccountAlias(ctx context.Context, c *call, in *model.DeleteAccountAliasRequest) (*done, error) {
+func (s *server) deleteAccountAlias(
+	ctx context.Context, c *call, in *model.DeleteAccountAliasRequest,
+) (*noResult, error) {
 	return nil, s.iam.DeleteAlias(ctx, c.Account(), *in.AccountAlias)
 }
 
@@ -29,26 +33,26 @@ func (s *server) listAccountAliases(
 
 func (s *server) setSecurityTokenServicePreferences(
 	ctx context.Context, c *call, in *model.SetSecurityTokenServicePreferencesRequest,
-) (*done, error) {
+) (*noResult, error) {
 	return nil, s.iam.SetTokenVersion(ctx, c.Account(),
 		map[string]int{"v1Token": 1, "v2Token": 2}[*in.GlobalEndpointTokenVersion])
 }
 
 func (c *call) entities(ctx context.Context, k iam.Kind) []iam.Entity {
 	all, err := c.iam.Entities(ctx, k, c.Account())
-	c.note(err)
+	c.recordLookupError(err)
 	return all
 }
 
 func (c *call) managedPolicies(ctx context.Context) []iam.ManagedPolicy {
 	all, err := c.iam.ListManagedPolicies(ctx, c.Account())
-	c.note(err)
+	c.recordLookupError(err)
 	return all
 }
 
 func (c *call) uses(ctx context.Context, id string) []iam.Use {
 	all, err := c.iam.LastUsed(ctx, c.Account(), id)
-	c.note(err)
+	c.recordLookupError(err)
 	return all
 }
 
@@ -58,7 +62,7 @@ func (s *server) getAccountSummary(
 ) (*model.GetAccountSummaryResponse, error) {
 	a, err := s.iam.Account(ctx, c.Account())
 	root, absent := s.iam.User(ctx, a.ID, "arn:aws:iam::"+a.ID+":root") // the operator may have deleted it
-	c.note(absent)
+	c.recordLookupError(absent)
 	m := map[string]int{
 		"GroupsPerUserQuota": iam.MaxGroupsOfUser, "AccessKeysPerUserQuota": iam.MaxAccessKeys,
 		"SigningCertificatesPerUserQuota": iam.MaxSigningCertificates, "PolicySizeQuota": iam.MaxManagedBytes,
@@ -70,7 +74,7 @@ func (s *server) getAccountSummary(
 		"Providers": len(c.entities(ctx, iam.KindProvider)),
 	}
 	devices, unread := s.iam.MFA.List(ctx, a.ID)
-	c.note(unread)
+	c.recordLookupError(unread)
 	for _, d := range devices {
 		m["MFADevices"]++
 		if d.User != nil {
@@ -136,9 +140,9 @@ func (s *server) addDetail(
 	profiles []iam.InstanceProfile,
 ) {
 	policies, absent := s.iam.ListPolicies(ctx, e.Holder())
-	c.note(absent)
+	c.recordLookupError(absent)
 	arns, absent := s.iam.AttachedPolicies(ctx, e.Holder())
-	c.note(absent)
+	c.recordLookupError(absent)
 	attached, tags := opt.Map(arns, encodeAttached), opt.Map(e.Tags, encodeTag)
 	inline := opt.Map(policies, func(p iam.Policy) model.PolicyDetail {
 		return model.PolicyDetail{PolicyName: &p.Name, PolicyDocument: encodeDocument(p.Document)}
@@ -146,7 +150,7 @@ func (s *server) addDetail(
 	switch e.Kind {
 	case iam.KindUser:
 		u, absent := s.iam.User(ctx, e.AccountID, e.Name)
-		c.note(absent)
+		c.recordLookupError(absent)
 		out.UserDetailList = append(out.UserDetailList, model.UserDetail{
 			Path: &e.Path, UserName: &e.Name, UserId: &e.ID, Arn: &e.ARN, CreateDate: &e.Created,
 			UserPolicyList: inline, GroupList: opt.Map(u.Groups, same), AttachedManagedPolicies: attached,
@@ -159,7 +163,7 @@ func (s *server) addDetail(
 		})
 	case iam.KindRole:
 		r, absent := s.iam.Role(ctx, e.AccountID, e.Name)
-		c.note(absent)
+		c.recordLookupError(absent)
 		out.RoleDetailList = append(out.RoleDetailList, model.RoleDetail{
 			Path: &e.Path, RoleName: &e.Name, RoleId: &e.ID, Arn: &e.ARN, CreateDate: &e.Created,
 			AssumeRolePolicyDocument: encodeDocument(r.Trust), InstanceProfileList: opt.Map(profiles, encodeProfile),
@@ -168,7 +172,7 @@ func (s *server) addDetail(
 		})
 	default:
 		p, versions, absent := s.iam.ManagedPolicy(ctx, c.Account(), e.ARN)
-		c.note(absent)
+		c.recordLookupError(absent)
 		slices.Reverse(versions)
 		out.Policies = append(out.Policies, model.ManagedPolicyDetail{
 			PolicyName: &e.Name, PolicyId: &e.ID, Arn: &e.ARN, Path: &e.Path, DefaultVersionId: &p.Default,

@@ -49,20 +49,20 @@ func (on resource) admit(ctx context.Context, c *call) (err error) {
 	if err := c.delegate(ctx); err != nil {
 		return err
 	}
-	c.ask = iam.Request{Principal: c.Who, Resource: "*"}
+	c.authorized = iam.Request{Principal: c.Who, Resource: "*"}
 	missing := on.resolve(ctx, c)
-	c.ask.Context = c.conditionKeys()
+	c.authorized.Context = c.conditionKeys()
 	if c.Action == "ChangePassword" {
 		a, absent := c.iam.Account(ctx, c.Account())
-		c.note(absent)
-		c.ask.Granted = val(a.Passwords).UsersMayChange
+		c.recordLookupError(absent)
+		c.authorized.Granted = val(a.Passwords).UsersMayChange
 	}
-	if c.unread != nil {
-		return c.unread
+	if c.readErr != nil {
+		return c.readErr
 	}
-	if err = c.may(ctx, c.Action, c.ask.Resource); err == nil && c.creates() &&
+	if err = c.authorize(ctx, c.Action, c.authorized.Resource); err == nil && c.creates() &&
 		c.Input().Values("Tags.member.*.Key") != nil {
-		err = c.may(ctx, "Tag"+strings.TrimPrefix(c.on.Kind.Title(), "Virtual"), c.ask.Resource)
+		err = c.authorize(ctx, "Tag"+strings.TrimPrefix(c.target.Kind.Title(), "Virtual"), c.authorized.Resource)
 	}
 	return cmp.Or(err, missing)
 }
@@ -89,7 +89,7 @@ func (c *call) checkARNs() error {
 
 // creates reports whether the action creates its target entity.
 func (c *call) creates() bool {
-	return c.Action == "Create"+c.on.Kind.Title() || c.Action == "Upload"+c.on.Kind.Title()
+	return c.Action == "Create"+c.target.Kind.Title() || c.Action == "Upload"+c.target.Kind.Title()
 }
 
 // resolve looks up the call's target entity and sets the ARN to authorize against. The ARN uses the entity's stored
@@ -106,7 +106,7 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 		k = kindOfARN(arn)
 	case on == "key":
 		key, absent := c.iam.AccessKey(ctx, c.Input().Get("AccessKeyId"))
-		c.note(absent)
+		c.recordLookupError(absent)
 		if key.AccountID != c.Account() {
 			return errs.New(errs.Denied, iam.AccessDenied,
 				"User: %s is not authorized to perform iam:%s on resource: access key %s",
@@ -115,20 +115,20 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 		k, name, mayBeRoot = iam.KindUser, key.UserName, true
 	case on == "linked":
 		path, name := iam.LinkedRoleName(c.Input().Get("AWSServiceName"), c.Input().Get("CustomSuffix"))
-		c.ask.Resource = iam.KindRole.ARN(c.Account(), path, name)
+		c.authorized.Resource = iam.KindRole.ARN(c.Account(), path, name)
 		return nil
 	case on == "task":
-		c.ask.Resource, err = c.iam.LinkedRoles.RoleOfTask(c.Account(), c.Input().Get("DeletionTaskId"))
+		c.authorized.Resource, err = c.iam.LinkedRoles.RoleOfTask(c.Account(), c.Input().Get("DeletionTaskId"))
 		return err
 	case k == 0:
-		c.ask.Resource = "arn:aws:iam::" + c.Account() + ":" + string(on) +
+		c.authorized.Resource = "arn:aws:iam::" + c.Account() + ":" + string(on) +
 			strings.TrimPrefix(c.Input().Get("PathPrefix"), "/")
 		return nil
 	case k == iam.KindProvider:
 		name = iam.ProviderName(c.Input().Get("Url"))
 	case k == iam.KindMFADevice && name == "":
 		if arn = c.Input().Get("SerialNumber"); kindOfARN(arn) != k { // the serial number of a hardware device
-			c.ask.Resource = k.ARN(c.Account(), "/", arn)
+			c.authorized.Resource = k.ARN(c.Account(), "/", arn)
 			return k.NotFound(arn)
 		}
 	case k == iam.KindUser && c.namesRootForMFA(ctx, name):
@@ -138,22 +138,22 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 			return invalid("Must specify userName when calling with non-User credentials")
 		}
 	}
-	c.on = iam.Holder{Kind: k, Account: c.Account(), Name: cmp.Or(arn, name)}
-	c.ask.Resource = cmp.Or(arn, k.ARN(c.Account(), c.Input().Get("Path"), name))
-	c.ask.ResourceAccount, _ = iam.SplitARN(arn)
-	if c.ask.ResourceAccount == "aws" &&
+	c.target = iam.Holder{Kind: k, Account: c.Account(), Name: cmp.Or(arn, name)}
+	c.authorized.Resource = cmp.Or(arn, k.ARN(c.Account(), c.Input().Get("Path"), name))
+	c.authorized.ResourceAccount, _ = iam.SplitARN(arn)
+	if c.authorized.ResourceAccount == "aws" &&
 		(on == "source" || strings.HasPrefix(c.Action, "Get") || strings.HasPrefix(c.Action, "List")) {
-		c.ask.ResourceAccount = "" // every account may read AWS managed policies
+		c.authorized.ResourceAccount = "" // every account may read AWS managed policies
 	}
 	if c.creates() {
 		return nil
 	}
-	e, err := c.iam.Entity(ctx, c.on)
-	c.note(err)
+	e, err := c.iam.Entity(ctx, c.target)
+	c.recordLookupError(err)
 	if err != nil || kindOfARN(e.ARN) == 0 && k == iam.KindUser && !mayBeRoot { // the root user is not an IAM user
-		return k.NotFound(c.on.Name)
+		return k.NotFound(c.target.Name)
 	}
-	c.entity, c.on, c.ask.Resource = e, e.Holder(), e.ARN
+	c.entity, c.target, c.authorized.Resource = e, e.Holder(), e.ARN
 	return nil
 }
 
@@ -169,7 +169,7 @@ func (c *call) conditionKeys() map[string][]string {
 	})
 	iam.AddResourceTags(keys, have)
 	keys["iam:awsservicename"] = c.Input().Values("AWSServiceName")
-	if c.on.Kind != iam.KindPolicy {
+	if c.target.Kind != iam.KindPolicy {
 		keys["iam:policyarn"] = c.Input().Values("PolicyArn")
 	}
 	if arn := cmp.Or(c.Input().Get("PermissionsBoundary"), c.entity.Boundary); arn != "" {
@@ -178,17 +178,17 @@ func (c *call) conditionKeys() map[string][]string {
 	return keys
 }
 
-func (c *call) may(ctx context.Context, action, arn string) error {
-	r := c.ask
+func (c *call) authorize(ctx context.Context, action, arn string) error {
+	r := c.authorized
 	r.Action, r.Resource = "iam:"+action, arn
 	return c.iam.Authorize(ctx, r)
 }
 
 // rename changes the name or the path of the entity. The caller needs the permission for the new ARN too.
 func (c *call) rename(ctx context.Context, name, path *string) error {
-	if err := c.may(ctx, c.Action,
-		c.on.Kind.ARN(c.Account(), *cmp.Or(path, &c.entity.Path), *cmp.Or(name, &c.on.Name))); err != nil {
+	if err := c.authorize(ctx, c.Action,
+		c.target.Kind.ARN(c.Account(), *cmp.Or(path, &c.entity.Path), *cmp.Or(name, &c.target.Name))); err != nil {
 		return err
 	}
-	return c.iam.Rename(ctx, c.on, val(name), val(path))
+	return c.iam.Rename(ctx, c.target, val(name), val(path))
 }

@@ -18,7 +18,7 @@ import (
 func (s *server) uploadSSHPublicKey(
 	ctx context.Context, c *call, in *model.UploadSSHPublicKeyRequest,
 ) (*model.UploadSSHPublicKeyResponse, error) {
-	k, err := s.iam.Certificates.AddSSHKey(ctx, c.on, *in.SSHPublicKeyBody)
+	k, err := s.iam.Certificates.AddSSHKey(ctx, c.target, *in.SSHPublicKeyBody)
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +29,7 @@ func (s *server) uploadSSHPublicKey(
 func (s *server) getSSHPublicKey(
 	ctx context.Context, c *call, in *model.GetSSHPublicKeyRequest,
 ) (*model.GetSSHPublicKeyResponse, error) {
-	u, err := s.iam.User(ctx, c.Account(), c.on.Name)
+	u, err := s.iam.User(ctx, c.Account(), c.target.Name)
 	i, missing := iam.FindPublicKey(u.PublicKeys, true, *in.SSHPublicKeyId)
 	if missing != nil {
 		return nil, cmp.Or(err, missing)
@@ -41,7 +41,7 @@ func (s *server) getSSHPublicKey(
 func (s *server) listSSHPublicKeys(
 	ctx context.Context, c *call, _ *model.ListSSHPublicKeysRequest,
 ) (*model.ListSSHPublicKeysResponse, error) {
-	u, err := s.iam.User(ctx, c.Account(), c.on.Name)
+	u, err := s.iam.User(ctx, c.Account(), c.target.Name)
 	encode := func(k iam.PublicKey) model.SSHPublicKeyMetadata {
 		return model.SSHPublicKeyMetadata{
 			UserName: &u.Name, SSHPublicKeyId: &k.ID, Status: encodeStatus(k.Off), UploadDate: &k.Created,
@@ -52,16 +52,20 @@ func (s *server) listSSHPublicKeys(
 	return out, err
 }
 
-func (s *server) updateSSHPublicKey(ctx context.Context, c *call, in *model.UpdateSSHPublicKeyRequest) (*done, error) {
+func (s *server) updateSSHPublicKey(
+	ctx context.Context, c *call, in *model.UpdateSSHPublicKeyRequest,
+) (*noResult, error) {
 	if err := checkStatus(*in.Status); err != nil {
 		return nil, err
 	}
-	return nil, s.iam.Certificates.SetPublicKey(ctx, c.on, true, *in.SSHPublicKeyId,
+	return nil, s.iam.Certificates.SetPublicKey(ctx, c.target, true, *in.SSHPublicKeyId,
 		*in.Status == model.StatusTypeActive)
 }
 
-func (s *server) deleteSSHPublicKey(ctx context.Context, c *call, in *model.DeleteSSHPublicKeyRequest) (*done, error) {
-	return nil, s.iam.Certificates.DeletePublicKey(ctx, c.on, true, *in.SSHPublicKeyId)
+func (s *server) deleteSSHPublicKey(
+	ctx context.Context, c *call, in *model.DeleteSSHPublicKeyRequest,
+) (*noResult, error) {
+	return nil, s.iam.Certificates.DeletePublicKey(ctx, c.target, true, *in.SSHPublicKeyId)
 }
 
 func (c *call) encodeSSHKey(k iam.PublicKey, encoding string) (*model.SSHPublicKey, error) {
@@ -77,7 +81,7 @@ func (c *call) encodeSSHKey(k iam.PublicKey, encoding string) (*model.SSHPublicK
 		k.Body = string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
 	}
 	return &model.SSHPublicKey{
-		UserName: &c.on.Name, SSHPublicKeyId: &k.ID, Fingerprint: new(ssh.FingerprintLegacyMD5(key)),
+		UserName: &c.target.Name, SSHPublicKeyId: &k.ID, Fingerprint: new(ssh.FingerprintLegacyMD5(key)),
 		SSHPublicKeyBody: &k.Body, Status: encodeStatus(k.Off), UploadDate: &k.Created,
 	}, nil
 }
@@ -91,14 +95,14 @@ func publicKeyID(k iam.PublicKey) string { return k.ID }
 func (s *server) uploadSigningCertificate(
 	ctx context.Context, c *call, in *model.UploadSigningCertificateRequest,
 ) (*model.UploadSigningCertificateResponse, error) {
-	k, err := s.iam.Certificates.AddSigningCertificate(ctx, c.on, *in.CertificateBody)
+	k, err := s.iam.Certificates.AddSigningCertificate(ctx, c.target, *in.CertificateBody)
 	return &model.UploadSigningCertificateResponse{Certificate: new(c.encodeSigningCertificate(k))}, err
 }
 
 func (s *server) listSigningCertificates(
 	ctx context.Context, c *call, _ *model.ListSigningCertificatesRequest,
 ) (*model.ListSigningCertificatesResponse, error) {
-	u, err := s.iam.User(ctx, c.Account(), c.on.Name)
+	u, err := s.iam.User(ctx, c.Account(), c.target.Name)
 	out := new(model.ListSigningCertificatesResponse)
 	out.Certificates, out.IsTruncated, out.Marker = page(c, publicKeys(u, false), publicKeyID,
 		c.encodeSigningCertificate)
@@ -107,23 +111,23 @@ func (s *server) listSigningCertificates(
 
 func (s *server) updateSigningCertificate(
 	ctx context.Context, c *call, in *model.UpdateSigningCertificateRequest,
-) (*done, error) {
+) (*noResult, error) {
 	if err := checkStatus(*in.Status); err != nil {
 		return nil, err
 	}
-	return nil, s.iam.Certificates.SetPublicKey(ctx, c.on, false, *in.CertificateId,
+	return nil, s.iam.Certificates.SetPublicKey(ctx, c.target, false, *in.CertificateId,
 		*in.Status == model.StatusTypeActive)
 }
 
 func (s *server) deleteSigningCertificate(
 	ctx context.Context, c *call, in *model.DeleteSigningCertificateRequest,
-) (*done, error) {
-	return nil, s.iam.Certificates.DeletePublicKey(ctx, c.on, false, *in.CertificateId)
+) (*noResult, error) {
+	return nil, s.iam.Certificates.DeletePublicKey(ctx, c.target, false, *in.CertificateId)
 }
 
 func (c *call) encodeSigningCertificate(k iam.PublicKey) model.SigningCertificate {
 	return model.SigningCertificate{
-		UserName: &c.on.Name, CertificateId: &k.ID, CertificateBody: &k.Body, Status: encodeStatus(k.Off),
+		UserName: &c.target.Name, CertificateId: &k.ID, CertificateBody: &k.Body, Status: encodeStatus(k.Off),
 		UploadDate: &k.Created,
 	}
 }
@@ -142,7 +146,7 @@ func (s *server) uploadServerCertificate(
 func (s *server) getServerCertificate(
 	ctx context.Context, c *call, _ *model.GetServerCertificateRequest,
 ) (*model.GetServerCertificateResponse, error) {
-	cert, err := s.iam.Certificates.ServerCertificate(ctx, c.on)
+	cert, err := s.iam.Certificates.ServerCertificate(ctx, c.target)
 	// As in AWS. With a final line break, Terraform would replace the certificate in every plan.
 	cert.Body, cert.Chain = strings.TrimSpace(cert.Body), strings.TrimSpace(cert.Chain)
 	return &model.GetServerCertificateResponse{ServerCertificate: &model.ServerCertificate{
@@ -156,20 +160,20 @@ func (s *server) listServerCertificates(
 ) (*model.ListServerCertificatesResponse, error) {
 	all, err := s.iam.Certificates.ListServerCertificates(ctx, c.Account())
 	out := new(model.ListServerCertificatesResponse)
-	out.ServerCertificateMetadataList, out.IsTruncated, out.Marker = page(c, below(c, all), byName,
+	out.ServerCertificateMetadataList, out.IsTruncated, out.Marker = page(c, underPathPrefix(c, all), byName,
 		encodeServerCertificate)
 	return out, err
 }
 
 func (s *server) updateServerCertificate(
 	ctx context.Context, c *call, in *model.UpdateServerCertificateRequest,
-) (*done, error) {
+) (*noResult, error) {
 	return nil, c.rename(ctx, in.NewServerCertificateName, in.NewPath)
 }
 
 func (s *server) deleteServerCertificate(
 	ctx context.Context, c *call, _ *model.DeleteServerCertificateRequest,
-) (*done, error) {
+) (*noResult, error) {
 	return nil, s.iam.Certificates.DeleteServerCertificate(ctx, c.entity)
 }
 

@@ -186,12 +186,12 @@ func (*createCertificateRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 // createSigningCertificate gives a user a new certificate, and returns the private key, which is not stored.
 func (s *server) createSigningCertificate(ctx context.Context, c *call, _ *createCertificateRequest) (*encoder, error) {
 	// Also require UploadSigningCertificate, since that is the action that policies written for AWS deny.
-	if err := c.may(ctx, "UploadSigningCertificate", c.ask.Resource); err != nil {
+	if err := c.authorize(ctx, "UploadSigningCertificate", c.authorized.Resource); err != nil {
 		return nil, err
 	}
 	var key string
-	k, err := s.iam.Certificates.CreateSigningCertificate(ctx, c.on, func() (certificate string, err error) {
-		certificate, key, err = bundle.NewCertificate(c.on.Name)
+	k, err := s.iam.Certificates.CreateSigningCertificate(ctx, c.target, func() (certificate string, err error) {
+		certificate, key, err = bundle.NewCertificate(c.target.Name)
 		return certificate, err
 	})
 	return new(encoder(func(w *queryxml.Writer) {

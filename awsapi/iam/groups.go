@@ -17,7 +17,7 @@ func (s *server) createGroup(
 
 func (s *server) getGroup(ctx context.Context, c *call, _ *model.GetGroupRequest) (*model.GetGroupResponse, error) {
 	all, err := s.iam.ListUsers(ctx, c.Account())
-	all = slices.DeleteFunc(all, func(u iam.User) bool { return !slices.Contains(u.Groups, c.on.Name) })
+	all = slices.DeleteFunc(all, func(u iam.User) bool { return !slices.Contains(u.Groups, c.target.Name) })
 	out := &model.GetGroupResponse{Group: new(encodeGroup(iam.Group{Entity: c.entity}))}
 	out.Users, out.IsTruncated, out.Marker = page(c, all, byName, encodeUser)
 	return out, err
@@ -28,35 +28,35 @@ func (s *server) listGroups(
 ) (*model.ListGroupsResponse, error) {
 	all, err := s.iam.ListGroups(ctx, c.Account())
 	out := new(model.ListGroupsResponse)
-	out.Groups, out.IsTruncated, out.Marker = page(c, below(c, all), byName, encodeGroup)
+	out.Groups, out.IsTruncated, out.Marker = page(c, underPathPrefix(c, all), byName, encodeGroup)
 	return out, err
 }
 
-func (s *server) deleteGroup(ctx context.Context, c *call, _ *model.DeleteGroupRequest) (*done, error) {
-	return nil, s.iam.Delete(ctx, c.on)
+func (s *server) deleteGroup(ctx context.Context, c *call, _ *model.DeleteGroupRequest) (*noResult, error) {
+	return nil, s.iam.Delete(ctx, c.target)
 }
 
-func (s *server) addUserToGroup(ctx context.Context, c *call, in *model.AddUserToGroupRequest) (*done, error) {
-	return nil, s.iam.AddToGroup(ctx, c.Account(), c.on.Name, *in.UserName)
+func (s *server) addUserToGroup(ctx context.Context, c *call, in *model.AddUserToGroupRequest) (*noResult, error) {
+	return nil, s.iam.AddToGroup(ctx, c.Account(), c.target.Name, *in.UserName)
 }
 
 func (s *server) removeUserFromGroup(
 	ctx context.Context, c *call, in *model.RemoveUserFromGroupRequest,
-) (*done, error) {
-	return nil, s.iam.RemoveFromGroup(ctx, c.Account(), c.on.Name, *in.UserName)
+) (*noResult, error) {
+	return nil, s.iam.RemoveFromGroup(ctx, c.Account(), c.target.Name, *in.UserName)
 }
 
 func (s *server) listGroupsForUser(
 	ctx context.Context, c *call, _ *model.ListGroupsForUserRequest,
 ) (*model.ListGroupsForUserResponse, error) {
 	all, err := s.iam.ListGroups(ctx, c.Account())
-	all = slices.DeleteFunc(all, func(g iam.Group) bool { return !slices.Contains(g.Members, c.on.Name) })
+	all = slices.DeleteFunc(all, func(g iam.Group) bool { return !slices.Contains(g.Members, c.target.Name) })
 	out := new(model.ListGroupsForUserResponse)
-	out.Groups, out.IsTruncated, out.Marker = page(c, below(c, all), byName, encodeGroup)
+	out.Groups, out.IsTruncated, out.Marker = page(c, underPathPrefix(c, all), byName, encodeGroup)
 	return out, err
 }
 
-func (s *server) updateGroup(ctx context.Context, c *call, in *model.UpdateGroupRequest) (*done, error) {
+func (s *server) updateGroup(ctx context.Context, c *call, in *model.UpdateGroupRequest) (*noResult, error) {
 	return nil, c.rename(ctx, in.NewGroupName, in.NewPath)
 }
 

@@ -22,7 +22,7 @@ func (s *server) createInstanceProfile(
 func (s *server) getInstanceProfile(
 	ctx context.Context, c *call, _ *model.GetInstanceProfileRequest,
 ) (*model.GetInstanceProfileResponse, error) {
-	p, err := s.iam.InstanceProfile(ctx, c.Account(), c.on.Name)
+	p, err := s.iam.InstanceProfile(ctx, c.Account(), c.target.Name)
 	out := encodeProfile(p)
 	out.Tags = opt.Map(p.Tags, encodeTag)
 	return &model.GetInstanceProfileResponse{InstanceProfile: &out}, err
@@ -33,7 +33,7 @@ func (s *server) listInstanceProfiles(
 ) (*model.ListInstanceProfilesResponse, error) {
 	all, err := s.iam.ListInstanceProfiles(ctx, c.Account())
 	out := new(model.ListInstanceProfilesResponse)
-	out.InstanceProfiles, out.IsTruncated, out.Marker = page(c, below(c, all), byName, encodeProfile)
+	out.InstanceProfiles, out.IsTruncated, out.Marker = page(c, underPathPrefix(c, all), byName, encodeProfile)
 	return out, err
 }
 
@@ -41,41 +41,41 @@ func (s *server) listInstanceProfilesForRole(
 	ctx context.Context, c *call, _ *model.ListInstanceProfilesForRoleRequest,
 ) (*model.ListInstanceProfilesForRoleResponse, error) {
 	out := new(model.ListInstanceProfilesForRoleResponse)
-	out.InstanceProfiles, out.IsTruncated, out.Marker = page(c, s.profilesByRole(ctx, c)[c.on.Name], byName,
+	out.InstanceProfiles, out.IsTruncated, out.Marker = page(c, s.profilesByRole(ctx, c)[c.target.Name], byName,
 		encodeProfile)
 	return out, nil
 }
 
 func (s *server) deleteInstanceProfile(
 	ctx context.Context, c *call, _ *model.DeleteInstanceProfileRequest,
-) (*done, error) {
-	return nil, s.iam.Delete(ctx, c.on)
+) (*noResult, error) {
+	return nil, s.iam.Delete(ctx, c.target)
 }
 
 // addRoleToInstanceProfile needs PassRole, because instances that have the profile get the role.
 func (s *server) addRoleToInstanceProfile(
 	ctx context.Context, c *call, in *model.AddRoleToInstanceProfileRequest,
-) (*done, error) {
+) (*noResult, error) {
 	r, missing := s.iam.Role(ctx, c.Account(), *in.RoleName)
-	c.note(missing)
+	c.recordLookupError(missing)
 	arn := cmp.Or(r.ARN, iam.KindRole.ARN(c.Account(), "/", *in.RoleName))
 	if err := cmp.Or(s.iam.PassRole(ctx, c.Who, arn, "ec2.amazonaws.com", c.ConditionKeys("us-east-1")),
 		missing); err != nil {
 		return nil, err
 	}
-	return nil, s.iam.AddRoleToProfile(ctx, c.on, arn)
+	return nil, s.iam.AddRoleToProfile(ctx, c.target, arn)
 }
 
 func (s *server) removeRoleFromInstanceProfile(
 	ctx context.Context, c *call, in *model.RemoveRoleFromInstanceProfileRequest,
-) (*done, error) {
-	return nil, s.iam.RemoveRoleFromProfile(ctx, c.on, *in.RoleName)
+) (*noResult, error) {
+	return nil, s.iam.RemoveRoleFromProfile(ctx, c.target, *in.RoleName)
 }
 
 func (s *server) profilesByRole(ctx context.Context, c *call) map[string][]iam.InstanceProfile {
 	byRole := map[string][]iam.InstanceProfile{}
 	all, err := s.iam.ListInstanceProfiles(ctx, c.Account())
-	c.note(err)
+	c.recordLookupError(err)
 	for _, p := range all {
 		if p.Role != nil {
 			byRole[p.Role.Name] = append(byRole[p.Role.Name], p)

@@ -16,7 +16,7 @@ func (s *server) createServiceLinkedRole(
 func (s *server) deleteServiceLinkedRole(
 	ctx context.Context, c *call, _ *model.DeleteServiceLinkedRoleRequest,
 ) (*model.DeleteServiceLinkedRoleResponse, error) {
-	task, err := s.iam.LinkedRoles.Delete(ctx, c.on)
+	task, err := s.iam.LinkedRoles.Delete(ctx, c.target)
 	return &model.DeleteServiceLinkedRoleResponse{DeletionTaskId: &task}, err
 }
 

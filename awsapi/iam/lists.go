@@ -29,8 +29,8 @@ func page[T, M any](
 	return opt.Map(items, encode), new(marker != nil), marker
 }
 
-// below removes the entities whose path does not begin with the request's prefix.
-func below[T interface{ HasPathPrefix(string) bool }](c *call, all []T) []T {
+// underPathPrefix removes the entities whose path does not begin with the request's prefix.
+func underPathPrefix[T interface{ HasPathPrefix(string) bool }](c *call, all []T) []T {
 	return slices.DeleteFunc(all, func(e T) bool { return !e.HasPathPrefix(c.Input().Get("PathPrefix")) })
 }
 
@@ -68,8 +68,8 @@ func none[In any](list emptyList) func(context.Context, *call, *In) (*emptyList,
 }
 
 // absent returns a handler for an action on a type of resource that this server does not have.
-func absent[In any](thing string) func(context.Context, *call, *In) (*done, error) {
-	return func(context.Context, *call, *In) (*done, error) {
+func absent[In any](thing string) func(context.Context, *call, *In) (*noResult, error) {
+	return func(context.Context, *call, *In) (*noResult, error) {
 		return nil, errs.New(errs.NotFound, iam.NoSuchEntity, "The %s cannot be found: this server has none.", thing)
 	}
 }

@@ -40,12 +40,12 @@ func (s *server) listPolicies(
 			usage == "PermissionsBoundary" && p.Bounded == 0 || usage == "PermissionsPolicy" && p.Attached == 0
 	})
 	out := new(model.ListPoliciesResponse)
-	out.Policies, out.IsTruncated, out.Marker = page(c, below(c, all), byName, encodePolicy)
+	out.Policies, out.IsTruncated, out.Marker = page(c, underPathPrefix(c, all), byName, encodePolicy)
 	return out, nil
 }
 
-func (s *server) deletePolicy(ctx context.Context, c *call, _ *model.DeletePolicyRequest) (*done, error) {
-	return nil, s.iam.Delete(ctx, c.on)
+func (s *server) deletePolicy(ctx context.Context, c *call, _ *model.DeletePolicyRequest) (*noResult, error) {
+	return nil, s.iam.Delete(ctx, c.target)
 }
 
 func (s *server) createPolicyVersion(
@@ -81,13 +81,13 @@ func (s *server) listPolicyVersions(
 
 func (s *server) setDefaultPolicyVersion(
 	ctx context.Context, c *call, in *model.SetDefaultPolicyVersionRequest,
-) (*done, error) {
+) (*noResult, error) {
 	return nil, s.iam.SetDefaultPolicyVersion(ctx, c.Account(), *in.PolicyArn, *in.VersionId)
 }
 
 func (s *server) deletePolicyVersion(
 	ctx context.Context, c *call, in *model.DeletePolicyVersionRequest,
-) (*done, error) {
+) (*noResult, error) {
 	return nil, s.iam.DeletePolicyVersion(ctx, c.Account(), *in.PolicyArn, *in.VersionId)
 }
 
@@ -112,7 +112,7 @@ func (s *server) listEntitiesForPolicy(
 	out := &model.ListEntitiesForPolicyResponse{
 		PolicyGroups: []model.PolicyGroup{}, PolicyUsers: []model.PolicyUser{}, PolicyRoles: []model.PolicyRole{},
 	}
-	all, out.IsTruncated, out.Marker = page(c, below(c, all), byName, same)
+	all, out.IsTruncated, out.Marker = page(c, underPathPrefix(c, all), byName, same)
 	for _, e := range all {
 		switch e.Kind {
 		case iam.KindGroup:

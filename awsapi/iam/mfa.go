@@ -20,7 +20,7 @@ func (c *call) namesRootForMFA(ctx context.Context, name string) bool {
 		return false
 	}
 	e, err := c.iam.Entity(ctx, iam.Holder{Kind: iam.KindUser, Account: c.Account(), Name: name})
-	c.note(err)
+	c.recordLookupError(err)
 	return err != nil || e.ARN == c.Who.ARN
 }
 
@@ -28,7 +28,7 @@ func (c *call) namesRootForMFA(ctx context.Context, name string) bool {
 // stolen access key could enable a second device, or remove the first. Policies cannot prevent that: they must leave
 // EnableMFADevice open for the first device, and they do not apply to the root user.
 func (c *call) guardOwnDevices(ctx context.Context) error {
-	u, err := c.iam.User(ctx, c.Account(), c.on.Name)
+	u, err := c.iam.User(ctx, c.Account(), c.target.Name)
 	switch {
 	case err != nil || !u.HasMFA || c.Who.MFAPresent() || c.Operator:
 		return err
@@ -58,16 +58,16 @@ func (s *server) createVirtualMFADevice(
 
 func (s *server) deleteVirtualMFADevice(
 	ctx context.Context, c *call, _ *model.DeleteVirtualMFADeviceRequest,
-) (*done, error) {
-	return nil, s.iam.Delete(ctx, c.on)
+) (*noResult, error) {
+	return nil, s.iam.Delete(ctx, c.target)
 }
 
-func (s *server) tagMFADevice(ctx context.Context, c *call, in *model.TagMFADeviceRequest) (*done, error) {
-	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+func (s *server) tagMFADevice(ctx context.Context, c *call, in *model.TagMFADeviceRequest) (*noResult, error) {
+	return nil, s.iam.Tag(ctx, c.target, decodeTags(in.Tags))
 }
 
-func (s *server) untagMFADevice(ctx context.Context, c *call, in *model.UntagMFADeviceRequest) (*done, error) {
-	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+func (s *server) untagMFADevice(ctx context.Context, c *call, in *model.UntagMFADeviceRequest) (*noResult, error) {
+	return nil, s.iam.Untag(ctx, c.target, in.TagKeys)
 }
 
 func (s *server) listVirtualMFADevices(
@@ -94,31 +94,31 @@ func encodeVirtualDevice(d iam.MFADevice) model.VirtualMFADevice {
 	return model.VirtualMFADevice{SerialNumber: &d.ARN, User: new(encodeUser(*d.User)), EnableDate: &d.Enabled}
 }
 
-func (s *server) enableMFADevice(ctx context.Context, c *call, in *model.EnableMFADeviceRequest) (*done, error) {
+func (s *server) enableMFADevice(ctx context.Context, c *call, in *model.EnableMFADeviceRequest) (*noResult, error) {
 	if err := c.guardOwnDevices(ctx); err != nil {
 		return nil, err
 	}
-	return nil, s.iam.MFA.Enable(ctx, c.on, *in.SerialNumber, iam.NewSecret(*in.AuthenticationCode1),
+	return nil, s.iam.MFA.Enable(ctx, c.target, *in.SerialNumber, iam.NewSecret(*in.AuthenticationCode1),
 		iam.NewSecret(*in.AuthenticationCode2))
 }
 
-func (s *server) resyncMFADevice(ctx context.Context, c *call, in *model.ResyncMFADeviceRequest) (*done, error) {
-	return nil, s.iam.MFA.Resync(ctx, c.on, *in.SerialNumber, iam.NewSecret(*in.AuthenticationCode1),
+func (s *server) resyncMFADevice(ctx context.Context, c *call, in *model.ResyncMFADeviceRequest) (*noResult, error) {
+	return nil, s.iam.MFA.Resync(ctx, c.target, *in.SerialNumber, iam.NewSecret(*in.AuthenticationCode1),
 		iam.NewSecret(*in.AuthenticationCode2))
 }
 
 func (s *server) deactivateMFADevice(ctx context.Context, c *call,
-	in *model.DeactivateMFADeviceRequest) (*done, error) {
+	in *model.DeactivateMFADeviceRequest) (*noResult, error) {
 	if err := c.guardOwnDevices(ctx); err != nil {
 		return nil, err
 	}
-	return nil, s.iam.MFA.Deactivate(ctx, c.on, *in.SerialNumber)
+	return nil, s.iam.MFA.Deactivate(ctx, c.target, *in.SerialNumber)
 }
 
 func (s *server) listMFADevices(
 	ctx context.Context, c *call, _ *model.ListMFADevicesRequest,
 ) (*model.ListMFADevicesResponse, error) {
-	all, err := s.iam.MFA.OfUser(ctx, c.on)
+	all, err := s.iam.MFA.OfUser(ctx, c.target)
 	out := new(model.ListMFADevicesResponse)
 	out.MFADevices, out.IsTruncated, out.Marker = page(c, all, byDeviceName, encodeDevice)
 	return out, err
@@ -135,10 +135,10 @@ func encodeDevice(d iam.MFADevice) model.MFADevice {
 func (s *server) getMFADevice(
 	ctx context.Context, c *call, in *model.GetMFADeviceRequest,
 ) (*model.GetMFADeviceResponse, error) {
-	all, err := s.iam.MFA.OfUser(ctx, c.on)
+	all, err := s.iam.MFA.OfUser(ctx, c.target)
 	i := slices.IndexFunc(all, func(d iam.MFADevice) bool { return d.ARN == *in.SerialNumber })
 	if i < 0 {
-		return nil, cmp.Or(err, iam.NotDeviceOf(c.on.Name, *in.SerialNumber))
+		return nil, cmp.Or(err, iam.NotDeviceOf(c.target.Name, *in.SerialNumber))
 	}
 	d := encodeDevice(all[i])
 	return &model.GetMFADeviceResponse{UserName: d.UserName, SerialNumber: d.SerialNumber,

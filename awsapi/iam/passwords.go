@@ -26,9 +26,9 @@ func (s *server) createLoginProfile(
 func (s *server) getLoginProfile(
 	ctx context.Context, c *call, _ *model.GetLoginProfileRequest,
 ) (*model.GetLoginProfileResponse, error) {
-	u, err := s.iam.User(ctx, c.Account(), c.on.Name)
+	u, err := s.iam.User(ctx, c.Account(), c.target.Name)
 	if u.Login == nil {
-		return nil, cmp.Or(err, iam.NoLoginProfile(c.on.Name))
+		return nil, cmp.Or(err, iam.NoLoginProfile(c.target.Name))
 	}
 	p := &model.LoginProfile{
 		UserName: &u.Name, CreateDate: &u.Login.Created, PasswordResetRequired: &u.Login.ResetRequired,
@@ -36,24 +36,28 @@ func (s *server) getLoginProfile(
 	return &model.GetLoginProfileResponse{LoginProfile: p}, nil
 }
 
-func (s *server) updateLoginProfile(ctx context.Context, c *call, in *model.UpdateLoginProfileRequest) (*done, error) {
+func (s *server) updateLoginProfile(
+	ctx context.Context, c *call, in *model.UpdateLoginProfileRequest,
+) (*noResult, error) {
 	return nil, c.setLogin(ctx, iam.Login{
 		Password: iam.NewSecret(val(in.Password)), ResetRequired: in.PasswordResetRequired,
 	})
 }
 
-func (s *server) deleteLoginProfile(ctx context.Context, c *call, _ *model.DeleteLoginProfileRequest) (*done, error) {
-	return nil, s.iam.DeleteLogin(ctx, c.on)
+func (s *server) deleteLoginProfile(
+	ctx context.Context, c *call, _ *model.DeleteLoginProfileRequest,
+) (*noResult, error) {
+	return nil, s.iam.DeleteLogin(ctx, c.target)
 }
 
-func (s *server) changePassword(ctx context.Context, c *call, in *model.ChangePasswordRequest) (*done, error) {
+func (s *server) changePassword(ctx context.Context, c *call, in *model.ChangePasswordRequest) (*noResult, error) {
 	if c.Who.Root {
 		return nil, errs.New(errs.Invalid, "InvalidUserType", "Only IAM Users can change their own password.")
 	}
 	if err := c.Origin.RefuseIfExposed("A password"); err != nil {
 		return nil, err
 	}
-	err := s.iam.SignIns.ReplacePassword(ctx, c.on, iam.NewSecret(*in.OldPassword), iam.NewSecret(*in.NewPassword),
+	err := s.iam.SignIns.ReplacePassword(ctx, c.target, iam.NewSecret(*in.OldPassword), iam.NewSecret(*in.NewPassword),
 		c.Origin.IP())
 	e, _ := errors.AsType[*errs.E](err)
 	if errs.ReasonOf(err) == iam.TooManyAttempts { // IAM's API has no such code
@@ -64,7 +68,7 @@ func (s *server) changePassword(ctx context.Context, c *call, in *model.ChangePa
 
 func (s *server) updateAccountPasswordPolicy(
 	ctx context.Context, c *call, in *model.UpdateAccountPasswordPolicyRequest,
-) (*done, error) {
+) (*noResult, error) {
 	return nil, s.iam.SetPasswordPolicy(ctx, c.Account(), &iam.PasswordPolicy{
 		MinLength: cmp.Or(val(in.MinimumPasswordLength), 6), Symbols: val(in.RequireSymbols),
 		Numbers: val(in.RequireNumbers), Uppercase: val(in.RequireUppercaseCharacters),
@@ -77,7 +81,7 @@ func (s *server) getAccountPasswordPolicy(
 	ctx context.Context, c *call, _ *model.GetAccountPasswordPolicyRequest,
 ) (*model.GetAccountPasswordPolicyResponse, error) {
 	a, err := s.iam.Account(ctx, c.Account())
-	c.note(err)
+	c.recordLookupError(err)
 	p := a.Passwords
 	if p == nil {
 		return nil, errs.New(errs.NotFound, iam.NoSuchEntity,
@@ -94,7 +98,7 @@ func (s *server) getAccountPasswordPolicy(
 
 func (s *server) deleteAccountPasswordPolicy(
 	ctx context.Context, c *call, _ *model.DeleteAccountPasswordPolicyRequest,
-) (*done, error) {
+) (*noResult, error) {
 	return nil, s.iam.SetPasswordPolicy(ctx, c.Account(), nil)
 }
 
@@ -103,5 +107,5 @@ func (c *call) setLogin(ctx context.Context, l iam.Login) error {
 	if err := c.Origin.RefuseIfExposed("A password"); err != nil && !l.Password.IsZero() {
 		return err
 	}
-	return c.iam.SetLogin(ctx, c.on, l)
+	return c.iam.SetLogin(ctx, c.target, l)
 }

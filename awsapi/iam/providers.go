@@ -22,7 +22,7 @@ func (s *server) createOpenIDConnectProvider(
 func (s *server) getOpenIDConnectProvider(
 	ctx context.Context, c *call, _ *model.GetOpenIDConnectProviderRequest,
 ) (*model.GetOpenIDConnectProviderResponse, error) {
-	p, err := s.iam.Provider(ctx, c.on)
+	p, err := s.iam.Provider(ctx, c.target)
 	return &model.GetOpenIDConnectProviderResponse{
 		Url: new(strings.TrimPrefix(p.URL, "https://")), ClientIDList: opt.Map(p.ClientIDs, same),
 		ThumbprintList: opt.Map(p.Thumbprints, same), CreateDate: &p.Created, Tags: opt.Map(p.Tags, encodeTag),
@@ -42,24 +42,24 @@ func (s *server) listOpenIDConnectProviders(
 
 func (s *server) addClientIDToOpenIDConnectProvider(
 	ctx context.Context, c *call, in *model.AddClientIDToOpenIDConnectProviderRequest,
-) (*done, error) {
-	return nil, s.iam.SetClientID(ctx, c.on, *in.ClientID, true)
+) (*noResult, error) {
+	return nil, s.iam.SetClientID(ctx, c.target, *in.ClientID, true)
 }
 
 func (s *server) removeClientIDFromOpenIDConnectProvider(
 	ctx context.Context, c *call, in *model.RemoveClientIDFromOpenIDConnectProviderRequest,
-) (*done, error) {
-	return nil, s.iam.SetClientID(ctx, c.on, *in.ClientID, false)
+) (*noResult, error) {
+	return nil, s.iam.SetClientID(ctx, c.target, *in.ClientID, false)
 }
 
 func (s *server) updateOpenIDConnectProviderThumbprint(
 	ctx context.Context, c *call, in *model.UpdateOpenIDConnectProviderThumbprintRequest,
-) (*done, error) {
-	return nil, s.iam.SetThumbprints(ctx, c.on, in.ThumbprintList)
+) (*noResult, error) {
+	return nil, s.iam.SetThumbprints(ctx, c.target, in.ThumbprintList)
 }
 
 func (s *server) deleteOpenIDConnectProvider(
 	ctx context.Context, c *call, _ *model.DeleteOpenIDConnectProviderRequest,
-) (*done, error) {
-	return nil, s.iam.Delete(ctx, c.on)
+) (*noResult, error) {
+	return nil, s.iam.Delete(ctx, c.target)
 }

@@ -98,7 +98,7 @@ func (s *server) reportRow(ctx context.Context, c *call, u iam.User, name string
 	}
 	for _, id := range append(u.AccessKeys, "", "")[:2] {
 		k, err := s.iam.AccessKey(ctx, id)
-		c.note(err)
+		c.recordLookupError(err)
 		last := s.lastUsed(ctx, c, id)
 		row = append(row, strconv.FormatBool(err == nil && !k.Off), date(k.Created), date(val(last.LastUsedDate)),
 			*last.Region, *last.ServiceName)
@@ -126,20 +126,20 @@ func (s *server) generateServiceLastAccessedDetails(
 	}, nil
 }
 
-// job decodes a last-accessed job ID. It returns the entity that the report covers, the users and roles that hold that
-// entity's permissions, and the job's creation time.
-func (s *server) job(
+// lookupJob decodes a last-accessed job ID. It returns the entity that the report covers, the users and roles that hold
+// that entity's permissions, and the job's creation time.
+func (s *server) lookupJob(
 	ctx context.Context, c *call, id string,
 ) (of iam.Entity, actors []iam.Entity, created time.Time, err error) {
 	entity, at, _ := strings.Cut(id, "-")
 	millis, err := strconv.ParseInt(at, 10, 44)
 	of, absent := s.iam.EntityByID(ctx, c.Account(), entity)
-	c.note(absent)
+	c.recordLookupError(absent)
 	if absent != nil || err != nil {
 		return of, nil, created, errs.New(errs.NotFound, iam.NoSuchEntity, "The job %s cannot be found.", id)
 	}
 	holders, _, absent := s.iam.PolicyHolders(ctx, c.Account(), of.ARN)
-	c.note(absent)
+	c.recordLookupError(absent)
 	has := map[iam.Holder]bool{}
 	for _, e := range append(holders, of) {
 		has[e.Holder()] = true
@@ -171,14 +171,14 @@ func (s *server) lastCall(ctx context.Context, c *call, e iam.Entity, service st
 func (s *server) getServiceLastAccessedDetails(
 	ctx context.Context, c *call, in *model.GetServiceLastAccessedDetailsRequest,
 ) (*model.GetServiceLastAccessedDetailsResponse, error) {
-	of, actors, created, err := s.job(ctx, c, *in.JobId)
+	of, actors, created, err := s.lookupJob(ctx, c, *in.JobId)
 	if err != nil {
 		return nil, err
 	}
 	allowed := slices.DeleteFunc(slices.Collect(maps.Keys(serviceNames)), func(service string) bool {
 		// A concurrently deleted entity is treated as having no grants.
 		grants, absent := s.iam.Grants(ctx, of.Holder(), service)
-		c.note(absent)
+		c.recordLookupError(absent)
 		return grants == nil
 	})
 	out := &model.GetServiceLastAccessedDetailsResponse{
@@ -207,7 +207,7 @@ func (s *server) getServiceLastAccessedDetails(
 func (s *server) getServiceLastAccessedDetailsWithEntities(
 	ctx context.Context, c *call, in *model.GetServiceLastAccessedDetailsWithEntitiesRequest,
 ) (*model.GetServiceLastAccessedDetailsWithEntitiesResponse, error) {
-	_, actors, created, err := s.job(ctx, c, *in.JobId)
+	_, actors, created, err := s.lookupJob(ctx, c, *in.JobId)
 	out := &model.GetServiceLastAccessedDetailsWithEntitiesResponse{
 		JobStatus: new("COMPLETED"), JobCreationDate: &created, JobCompletionDate: &c.Time,
 	}
@@ -226,7 +226,7 @@ func (s *server) listPoliciesGrantingServiceAccess(
 ) (*model.ListPoliciesGrantingServiceAccessResponse, error) {
 	out := &model.ListPoliciesGrantingServiceAccessResponse{IsTruncated: new(false)}
 	for _, service := range in.ServiceNamespaces {
-		grants, err := s.iam.Grants(ctx, c.on, service)
+		grants, err := s.iam.Grants(ctx, c.target, service)
 		if err != nil {
 			return nil, err
 		}

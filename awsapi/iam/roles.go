@@ -20,7 +20,7 @@ func (s *server) createRole(
 }
 
 func (s *server) getRole(ctx context.Context, c *call, _ *model.GetRoleRequest) (*model.GetRoleResponse, error) {
-	r, err := s.iam.Role(ctx, c.Account(), c.on.Name)
+	r, err := s.iam.Role(ctx, c.Account(), c.target.Name)
 	out := encodeWholeRole(r)
 	out.RoleLastUsed = s.roleLastUsed(ctx, c, r.ID)
 	return &model.GetRoleResponse{Role: out}, err
@@ -29,33 +29,33 @@ func (s *server) getRole(ctx context.Context, c *call, _ *model.GetRoleRequest) 
 func (s *server) listRoles(ctx context.Context, c *call, _ *model.ListRolesRequest) (*model.ListRolesResponse, error) {
 	all, err := s.iam.ListRoles(ctx, c.Account())
 	out := new(model.ListRolesResponse)
-	out.Roles, out.IsTruncated, out.Marker = page(c, below(c, all), byName, encodeRole)
+	out.Roles, out.IsTruncated, out.Marker = page(c, underPathPrefix(c, all), byName, encodeRole)
 	return out, err
 }
 
-func (s *server) deleteRole(ctx context.Context, c *call, _ *model.DeleteRoleRequest) (*done, error) {
-	return nil, s.iam.Delete(ctx, c.on)
+func (s *server) deleteRole(ctx context.Context, c *call, _ *model.DeleteRoleRequest) (*noResult, error) {
+	return nil, s.iam.Delete(ctx, c.target)
 }
 
 func (s *server) updateAssumeRolePolicy(
 	ctx context.Context, c *call, in *model.UpdateAssumeRolePolicyRequest,
-) (*done, error) {
-	return nil, s.iam.SetTrust(ctx, c.Account(), c.on.Name, []byte(*in.PolicyDocument))
+) (*noResult, error) {
+	return nil, s.iam.SetTrust(ctx, c.Account(), c.target.Name, []byte(*in.PolicyDocument))
 }
 
 func (s *server) updateRole(
 	ctx context.Context, c *call, in *model.UpdateRoleRequest,
 ) (*model.UpdateRoleResponse, error) {
-	return new(model.UpdateRoleResponse), s.iam.UpdateRole(ctx, c.on, in.Description, in.MaxSessionDuration)
+	return new(model.UpdateRoleResponse), s.iam.UpdateRole(ctx, c.target, in.Description, in.MaxSessionDuration)
 }
 
 func (s *server) updateRoleDescription(
 	ctx context.Context, c *call, in *model.UpdateRoleDescriptionRequest,
 ) (*model.UpdateRoleDescriptionResponse, error) {
-	if err := s.iam.UpdateRole(ctx, c.on, in.Description, nil); err != nil {
+	if err := s.iam.UpdateRole(ctx, c.target, in.Description, nil); err != nil {
 		return nil, err
 	}
-	r, err := s.iam.Role(ctx, c.Account(), c.on.Name)
+	r, err := s.iam.Role(ctx, c.Account(), c.target.Name)
 	out := encodeWholeRole(r)
 	out.MaxSessionDuration = nil
 	return &model.UpdateRoleDescriptionResponse{Role: out}, err

@@ -60,11 +60,11 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 // call is a request to an action.
 type call struct {
 	*queryserver.Request
-	iam    *iam.Service
-	on     iam.Holder  // the action's target entity
-	entity iam.Entity  // the target entity as read during authorization
-	ask    iam.Request // the request that was authorized
-	unread error       // a metadata store read error, which fails the call
+	iam        *iam.Service
+	target     iam.Holder  // the action's target entity
+	entity     iam.Entity  // the target entity as read during authorization
+	authorized iam.Request // the request that was authorized
+	readErr    error       // a metadata store read error, which fails the call
 
 	region      string
 	remoteAdmin bool // see awshttp.Config
@@ -82,20 +82,20 @@ func handle[In query.Decodable, Out queryserver.Result](
 	return queryserver.Handler(on.admit,
 		func(ctx context.Context, c *call, in In) (Out, error) {
 			out, err := h(iam.WithAuthorized(ctx, c.entity), c, in)
-			return out, cmp.Or(c.unread, err)
+			return out, cmp.Or(c.readErr, err)
 		})
 }
 
-// note records the error of a lookup whose entity may be absent. If the metadata store could not be read, the call
-// fails whatever its handler returns.
-func (c *call) note(err error) {
+// recordLookupError records the error of a lookup whose entity may be absent. If the metadata store could not be read,
+// the call fails whatever its handler returns.
+func (c *call) recordLookupError(err error) {
 	if errors.Is(err, iam.ErrUnreadable) {
-		c.unread = err
+		c.readErr = err
 	}
 }
 
-// done is the result type of actions that have no result. Their handlers return nil.
-type done struct{ queryserver.Result }
+// noResult is the result type of actions that have no result. Their handlers return nil.
+type noResult struct{ queryserver.Result }
 
 func invalid(format string, args ...any) error {
 	return errs.New(errs.Invalid, iam.ValidationError, format, args...)

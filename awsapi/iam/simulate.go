@@ -69,7 +69,7 @@ func (s *server) simulateCustomPolicy(
 func decodeSimulation(c *call, in *model.SimulateCustomPolicyRequest) (iam.Simulation, error) {
 	owner, _ := iam.SplitARN(val(in.ResourceOwner))
 	ask := iam.Simulation{
-		Account: c.Account(), Source: c.on, Policies: in.PolicyInputList,
+		Account: c.Account(), Source: c.target, Policies: in.PolicyInputList,
 		Boundary: cmp.Or(in.PermissionsBoundaryPolicyInputList...), ResourcePolicy: val(in.ResourcePolicy),
 		ResourceOwner: owner, CallerARN: val(in.CallerArn), Context: map[string][]string{},
 		Budget: c.Who.Budget,
@@ -141,7 +141,8 @@ func (s *server) getContextKeysForPrincipalPolicy(
 func (s *server) getContextKeysForCustomPolicy(
 	ctx context.Context, c *call, in *model.GetContextKeysForCustomPolicyRequest,
 ) (*model.GetContextKeysForPolicyResponse, error) {
-	sim, err := s.iam.Simulator(ctx, iam.Simulation{Account: c.Account(), Source: c.on, Policies: in.PolicyInputList})
+	sim, err := s.iam.Simulator(ctx,
+		iam.Simulation{Account: c.Account(), Source: c.target, Policies: in.PolicyInputList})
 	if err != nil {
 		return nil, err
 	}

@@ -33,62 +33,64 @@ func listTags[In any](_ context.Context, c *call, _ *In) (*model.ListUserTagsRes
 	return out, nil
 }
 
-func (s *server) tagUser(ctx context.Context, c *call, in *model.TagUserRequest) (*done, error) {
-	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+func (s *server) tagUser(ctx context.Context, c *call, in *model.TagUserRequest) (*noResult, error) {
+	return nil, s.iam.Tag(ctx, c.target, decodeTags(in.Tags))
 }
 
-func (s *server) untagUser(ctx context.Context, c *call, in *model.UntagUserRequest) (*done, error) {
-	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+func (s *server) untagUser(ctx context.Context, c *call, in *model.UntagUserRequest) (*noResult, error) {
+	return nil, s.iam.Untag(ctx, c.target, in.TagKeys)
 }
 
-func (s *server) tagRole(ctx context.Context, c *call, in *model.TagRoleRequest) (*done, error) {
-	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+func (s *server) tagRole(ctx context.Context, c *call, in *model.TagRoleRequest) (*noResult, error) {
+	return nil, s.iam.Tag(ctx, c.target, decodeTags(in.Tags))
 }
 
-func (s *server) untagRole(ctx context.Context, c *call, in *model.UntagRoleRequest) (*done, error) {
-	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+func (s *server) untagRole(ctx context.Context, c *call, in *model.UntagRoleRequest) (*noResult, error) {
+	return nil, s.iam.Untag(ctx, c.target, in.TagKeys)
 }
 
-func (s *server) tagPolicy(ctx context.Context, c *call, in *model.TagPolicyRequest) (*done, error) {
-	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+func (s *server) tagPolicy(ctx context.Context, c *call, in *model.TagPolicyRequest) (*noResult, error) {
+	return nil, s.iam.Tag(ctx, c.target, decodeTags(in.Tags))
 }
 
-func (s *server) untagPolicy(ctx context.Context, c *call, in *model.UntagPolicyRequest) (*done, error) {
-	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+func (s *server) untagPolicy(ctx context.Context, c *call, in *model.UntagPolicyRequest) (*noResult, error) {
+	return nil, s.iam.Untag(ctx, c.target, in.TagKeys)
 }
 
-func (s *server) tagInstanceProfile(ctx context.Context, c *call, in *model.TagInstanceProfileRequest) (*done, error) {
-	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+func (s *server) tagInstanceProfile(
+	ctx context.Context, c *call, in *model.TagInstanceProfileRequest,
+) (*noResult, error) {
+	return nil, s.iam.Tag(ctx, c.target, decodeTags(in.Tags))
 }
 
 func (s *server) untagInstanceProfile(
 	ctx context.Context, c *call, in *model.UntagInstanceProfileRequest,
-) (*done, error) {
-	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+) (*noResult, error) {
+	return nil, s.iam.Untag(ctx, c.target, in.TagKeys)
 }
 
 func (s *server) tagOpenIDConnectProvider(
 	ctx context.Context, c *call, in *model.TagOpenIDConnectProviderRequest,
-) (*done, error) {
-	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+) (*noResult, error) {
+	return nil, s.iam.Tag(ctx, c.target, decodeTags(in.Tags))
 }
 
 func (s *server) untagOpenIDConnectProvider(
 	ctx context.Context, c *call, in *model.UntagOpenIDConnectProviderRequest,
-) (*done, error) {
-	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+) (*noResult, error) {
+	return nil, s.iam.Untag(ctx, c.target, in.TagKeys)
 }
 
 func (s *server) tagServerCertificate(
 	ctx context.Context, c *call, in *model.TagServerCertificateRequest,
-) (*done, error) {
-	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+) (*noResult, error) {
+	return nil, s.iam.Tag(ctx, c.target, decodeTags(in.Tags))
 }
 
 func (s *server) untagServerCertificate(
 	ctx context.Context, c *call, in *model.UntagServerCertificateRequest,
-) (*done, error) {
-	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+) (*noResult, error) {
+	return nil, s.iam.Untag(ctx, c.target, in.TagKeys)
 }
 
 func tagAction(change awshttp.TagChange) (string, any) {

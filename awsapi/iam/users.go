@@ -19,7 +19,7 @@ func (s *server) createUser(
 }
 
 func (s *server) getUser(ctx context.Context, c *call, _ *model.GetUserRequest) (*model.GetUserResponse, error) {
-	u, err := s.iam.User(ctx, c.Account(), c.on.Name)
+	u, err := s.iam.User(ctx, c.Account(), c.target.Name)
 	return &model.GetUserResponse{User: encodeWholeUser(u)}, err
 }
 
@@ -27,15 +27,15 @@ func (s *server) listUsers(ctx context.Context, c *call, _ *model.ListUsersReque
 	all, err := s.iam.ListUsers(ctx, c.Account())
 	all = slices.DeleteFunc(all, func(u iam.User) bool { return u.Owner })
 	out := new(model.ListUsersResponse)
-	out.Users, out.IsTruncated, out.Marker = page(c, below(c, all), byName, encodeUser)
+	out.Users, out.IsTruncated, out.Marker = page(c, underPathPrefix(c, all), byName, encodeUser)
 	return out, err
 }
 
-func (s *server) deleteUser(ctx context.Context, c *call, _ *model.DeleteUserRequest) (*done, error) {
-	return nil, s.iam.Delete(ctx, c.on)
+func (s *server) deleteUser(ctx context.Context, c *call, _ *model.DeleteUserRequest) (*noResult, error) {
+	return nil, s.iam.Delete(ctx, c.target)
 }
 
-func (s *server) updateUser(ctx context.Context, c *call, in *model.UpdateUserRequest) (*done, error) {
+func (s *server) updateUser(ctx context.Context, c *call, in *model.UpdateUserRequest) (*noResult, error) {
 	return nil, c.rename(ctx, in.NewUserName, in.NewPath)
 }
 

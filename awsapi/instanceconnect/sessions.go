@@ -88,7 +88,7 @@ func open[In any](ctx context.Context, o opening, _ In) (awsjson.Session, error)
 	if err != nil {
 		return nil, err
 	}
-	caller, err := s.cfg.IAM.Follow(ctx, r.Who)
+	caller, err := s.cfg.IAM.TrackPrincipal(ctx, r.Who)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (s *service) authorizeAgain(caller *iam.Live, facts iam.RequestKeys, p perm
 			return err
 		}
 		q.Principal = now
-		q.Principal.Facts = facts
+		q.Principal.ContextKeys = facts
 		return s.cfg.IAM.Authorize(ctx, q)
 	}
 }

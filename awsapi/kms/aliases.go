@@ -86,7 +86,7 @@ func (s *service) listAliases(
 	} else if k, err := s.find(ctx, r, in.KeyId); err != nil {
 		return nil, err
 	} else if k.Account != r.Who.AccountID {
-		return nil, hidden(r, nil)
+		return nil, crossAccountDenied(r, nil)
 	} else {
 		maps.DeleteFunc(keyOf, func(_, id string) bool { return id != k.ID })
 	}

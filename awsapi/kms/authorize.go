@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
-// facts maps lowercase IAM condition keys to their values.
-type facts = map[string][]string
+// conditionKeys maps lowercase IAM condition keys to their values.
+type conditionKeys = map[string][]string
 
 // takesAlias reports whether an action accepts an alias for its key. Those that manage a key do not.
 func takesAlias(action string) bool {
@@ -59,9 +59,9 @@ func (s *service) key(ctx context.Context, r *awsjson.Request, name string, u km
 	}
 	u.Action = cmp.Or(u.Action, r.Action)
 	if u.Action == "kms:DisableKey" || u.Action == "kms:ScheduleKeyDeletion" {
-		all := facts{"kms:trailingdayswithoutkeyusage": {strconv.FormatInt(s.keys.DaysWithoutUse(k), 10)}}
-		maps.Copy(all, u.Facts)
-		u.Facts = all
+		all := conditionKeys{"kms:trailingdayswithoutkeyusage": {strconv.FormatInt(s.keys.DaysWithoutUse(k), 10)}}
+		maps.Copy(all, u.ContextKeys)
+		u.ContextKeys = all
 	}
 	return call{r, k, u}, require(r, k, name, u)
 }
@@ -81,7 +81,7 @@ func (s *service) find(ctx context.Context, r *awsjson.Request, name string) (km
 	}
 	k, err := s.keys.Find(ctx, r.Who.AccountID, name)
 	if errs.ReasonOf(err) == kms.NotFound && kms.Foreign(r.Who.AccountID, name) {
-		err = hidden(r, nil)
+		err = crossAccountDenied(r, nil)
 	}
 	return k, err
 }
@@ -91,7 +91,7 @@ func require(r *awsjson.Request, k kms.Key, name string, u kms.Use) error {
 	u.Principal, u.Action = &r.Who, cmp.Or(u.Action, r.Action)
 	foreign := k.Account != r.Who.AccountID
 	if foreign && !crossesAccounts(r.Action) {
-		return hidden(r, nil)
+		return crossAccountDenied(r, nil)
 	}
 	q := k.Request(u)
 	if alias := aliasIn(name); alias != "" {
@@ -101,16 +101,16 @@ func require(r *awsjson.Request, k kms.Key, name string, u kms.Use) error {
 		q.Context["kms:grantisforawsresource"] = []string{"false"}
 	}
 	if foreign {
-		r.RequireOr(q, func(cause error) error { return hidden(r, cause) })
+		r.RequireOr(q, func(cause error) error { return crossAccountDenied(r, cause) })
 	} else {
 		r.Require(q)
 	}
 	return nil
 }
 
-// hidden returns the error for another account's key. It does not reveal whether the key is missing or access is
-// denied.
-func hidden(r *awsjson.Request, cause error) error {
+// crossAccountDenied returns the error for another account's key. It does not reveal whether the key is missing or
+// access is denied.
+func crossAccountDenied(r *awsjson.Request, cause error) error {
 	e := errs.New(errs.Denied, awsjson.AccessDenied,
 		"User: %s is not authorized to perform: %s on this resource because the resource does "+
 			"not exist in this Region, no resource-based policies allow access, or a resource-based policy explicitly "+

@@ -40,7 +40,7 @@ func (s *service) decryptionKey(
 	k, err := s.keys.KeyOf(ctx, blob)
 	switch {
 	case errs.ReasonOf(err) == kms.NotFound:
-		return named, hidden(r, nil)
+		return named, crossAccountDenied(r, nil)
 	case err != nil, k.ID == named.key.ID:
 		return named, err
 	}
@@ -102,8 +102,8 @@ func (s *service) findReEncryption(
 	to, _ := s.find(ctx, r, in.DestinationKeyId)
 	source := encryptionUse("kms:ReEncryptFrom", in.SourceEncryptionAlgorithm, in.SourceEncryptionContext)
 	target := encryptionUse("kms:ReEncryptTo", in.DestinationEncryptionAlgorithm, in.DestinationEncryptionContext)
-	source.Facts = facts{"kms:reencryptonsamekey": {strconv.FormatBool(from.ID == to.ID)}}
-	target.Facts = source.Facts
+	source.ContextKeys = conditionKeys{"kms:reencryptonsamekey": {strconv.FormatBool(from.ID == to.ID)}}
+	target.ContextKeys = source.ContextKeys
 	if found.source, err = s.decryptionKey(ctx, r, in.SourceKeyId, in.CiphertextBlob, source); err != nil {
 		return found, err
 	}

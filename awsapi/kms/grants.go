@@ -26,20 +26,20 @@ func grantUse(in *model.CreateGrantRequest, issuer string) (kms.Use, error) {
 		Name: in.Name, Issuer: issuer, Operations: in.Operations,
 		Subset: constraints.EncryptionContextSubset, Equals: constraints.EncryptionContextEquals,
 	}
-	u := kms.Use{Grant: g, Facts: facts{
+	u := kms.Use{Grant: g, ContextKeys: conditionKeys{
 		"kms:granteeprincipal": {in.GranteePrincipal}, "kms:grantoperations": in.Operations,
 		"kms:grantisforawsresource": {"false"},
 	}}
 	if in.RetiringPrincipal != "" {
-		u.Facts["kms:retiringprincipal"] = []string{in.RetiringPrincipal}
+		u.ContextKeys["kms:retiringprincipal"] = []string{in.RetiringPrincipal}
 	}
 	switch {
 	case len(g.Subset) > 0 && len(g.Equals) > 0:
 		return u, invalid("A grant can have either EncryptionContextEquals or EncryptionContextSubset.")
 	case len(g.Subset) > 0:
-		u.Context, u.Facts["kms:grantconstrainttype"] = g.Subset, []string{"EncryptionContextSubset"}
+		u.Context, u.ContextKeys["kms:grantconstrainttype"] = g.Subset, []string{"EncryptionContextSubset"}
 	case len(g.Equals) > 0:
-		u.Context, u.Facts["kms:grantconstrainttype"] = g.Equals, []string{"EncryptionContextEquals"}
+		u.Context, u.ContextKeys["kms:grantconstrainttype"] = g.Equals, []string{"EncryptionContextEquals"}
 	}
 	for name, value := range u.Context {
 		if max(len(name), len(value)) > maxConstraint {
@@ -169,7 +169,7 @@ func (s *service) findRetired(
 	}
 	g, err := grantOf(k, in.GrantId)
 	if err != nil && k.Account != r.Who.AccountID {
-		return none, hidden(r, err)
+		return none, crossAccountDenied(r, err)
 	} else if err != nil {
 		return none, err
 	}
@@ -192,20 +192,20 @@ func requireRetiring(r *awsjson.Request, k kms.Key, g kms.Grant) error {
 	}
 	named := slices.ContainsFunc(may, func(g kms.Grantee) bool { return g.Is(&r.Who) })
 	if !named && !slices.Contains(may, kms.AccountGrantee(r.Who.AccountID)) {
-		return hidden(r, nil)
+		return crossAccountDenied(r, nil)
 	}
 	u := kms.Use{Principal: &r.Who, Action: r.Action}
 	if len(g.Subset) > 0 {
-		u.Context, u.Facts = g.Subset, facts{"kms:grantconstrainttype": {"EncryptionContextSubset"}}
+		u.Context, u.ContextKeys = g.Subset, conditionKeys{"kms:grantconstrainttype": {"EncryptionContextSubset"}}
 	} else if len(g.Equals) > 0 {
-		u.Context, u.Facts = g.Equals, facts{"kms:grantconstrainttype": {"EncryptionContextEquals"}}
+		u.Context, u.ContextKeys = g.Equals, conditionKeys{"kms:grantconstrainttype": {"EncryptionContextEquals"}}
 	}
 	keys := k.Request(u).Context
 	foreign := k.Account != r.Who.AccountID // then the caller's own policies must allow it too
 	q := iam.Request{Resource: k.ARN, ResourceAccount: k.Account, Context: keys, Granted: named || foreign}
 	r.RequireOr(q, func(cause error) error {
 		if foreign {
-			return hidden(r, cause)
+			return crossAccountDenied(r, cause)
 		}
 		return cause
 	})

@@ -22,7 +22,7 @@ func TestRetiringAGrantDependsOnTheTagsAndTheOwnerOfTheKey(t *testing.T) {
 	sealer := testutil.MustGet(iam.NewSealer(make([]byte, iam.KeySize)))(t)
 	keys := testutil.MustGet(kms.Open(ctx, kms.Config{Store: store, Sealer: sealer}))(t)
 	defer keys.Close()
-	closed := testutil.MustGet(closure.Follow(ctx, store, slog.Default()))(t)
+	closed := testutil.MustGet(closure.Watch(ctx, store, slog.Default()))(t)
 	defer closed.Close()
 	users := testutil.MustGet(iam.Open(ctx, iam.Config{Store: store, Sealer: sealer, Closures: closed}))(t)
 	defer users.Close()

@@ -40,8 +40,8 @@ func keyMetadata(k kms.Key) *model.KeyMetadata {
 // newKey is a request for a key, with its condition keys.
 type newKey struct {
 	kms.NewKey
-	request *awsjson.Request
-	facts   facts
+	request       *awsjson.Request
+	conditionKeys conditionKeys
 }
 
 func (s *service) findNewKey(_ context.Context, r *awsjson.Request, in *model.CreateKeyRequest) (newKey, error) {
@@ -51,7 +51,7 @@ func (s *service) findNewKey(_ context.Context, r *awsjson.Request, in *model.Cr
 	}
 	t := kms.Type{Spec: cmp.Or(in.KeySpec, in.CustomerMasterKeySpec), Usage: in.KeyUsage}.WithDefaults()
 	maps.Copy(f, kms.Conditions(&r.Who, t))
-	maps.Copy(f, bypassFacts(opt.Value(in.BypassPolicyLockoutSafetyCheck)))
+	maps.Copy(f, bypassConditionKeys(opt.Value(in.BypassPolicyLockoutSafetyCheck)))
 	r.Require(iam.Request{Context: f})
 	if len(tags) > 0 {
 		r.Require(iam.Request{Action: "kms:TagResource", Context: f})
@@ -71,7 +71,7 @@ func (s *service) createKey(
 			"This server supports only single-Region keys with the origin %s.", origin)
 	}
 	if in.Policy != "" {
-		later := iam.Request{Action: "kms:PutKeyPolicy", Resource: s.keys.ARN(n.Account, "*"), Context: n.facts}
+		later := iam.Request{Action: "kms:PutKeyPolicy", Resource: s.keys.ARN(n.Account, "*"), Context: n.conditionKeys}
 		bypass := opt.Value(in.BypassPolicyLockoutSafetyCheck)
 		if n.Policy, err = s.newPolicy(ctx, n.request, in.Policy, later, bypass); err != nil {
 			return nil, err
@@ -127,8 +127,8 @@ func (s *service) findDeletion(
 	ctx context.Context, r *awsjson.Request, in *model.ScheduleKeyDeletionRequest,
 ) (call, error) {
 	in.PendingWindowInDays = cmp.Or(in.PendingWindowInDays, new(30))
-	f := facts{"kms:schedulekeydeletionpendingwindowindays": {strconv.Itoa(*in.PendingWindowInDays)}}
-	return s.key(ctx, r, in.KeyId, kms.Use{Facts: f})
+	f := conditionKeys{"kms:schedulekeydeletionpendingwindowindays": {strconv.Itoa(*in.PendingWindowInDays)}}
+	return s.key(ctx, r, in.KeyId, kms.Use{ContextKeys: f})
 }
 
 func (s *service) scheduleKeyDeletion(

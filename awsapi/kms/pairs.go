@@ -10,7 +10,7 @@ import (
 )
 
 func pairUse(context map[string]string, spec string) kms.Use {
-	return kms.Use{Context: context, Facts: facts{"kms:datakeypairspec": {spec}}}
+	return kms.Use{Context: context, ContextKeys: conditionKeys{"kms:datakeypairspec": {spec}}}
 }
 
 func (s *service) findPair(

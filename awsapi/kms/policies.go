@@ -42,7 +42,8 @@ func (s *service) listKeyPolicies(
 func (s *service) findPolicy(
 	ctx context.Context, r *awsjson.Request, in *model.PutKeyPolicyRequest,
 ) (call, error) {
-	return s.key(ctx, r, in.KeyId, kms.Use{Facts: bypassFacts(opt.Value(in.BypassPolicyLockoutSafetyCheck))})
+	return s.key(ctx, r, in.KeyId, kms.Use{ContextKeys: bypassConditionKeys(
+		opt.Value(in.BypassPolicyLockoutSafetyCheck))})
 }
 
 func (s *service) putKeyPolicy(
@@ -51,7 +52,7 @@ func (s *service) putKeyPolicy(
 	if err := checkPolicyName(in.PolicyName); err != nil {
 		return awsjson.None{}, err
 	}
-	later := c.key.Request(kms.Use{Principal: &c.Who, Action: c.Action, Facts: c.use.Facts})
+	later := c.key.Request(kms.Use{Principal: &c.Who, Action: c.Action, ContextKeys: c.use.ContextKeys})
 	p, err := s.newPolicy(ctx, c.Request, in.Policy, later, opt.Value(in.BypassPolicyLockoutSafetyCheck))
 	if err != nil {
 		return awsjson.None{}, err
@@ -59,8 +60,8 @@ func (s *service) putKeyPolicy(
 	return awsjson.None{}, s.keys.PutPolicy(ctx, c.key, p)
 }
 
-func bypassFacts(bypass bool) facts {
-	return facts{"kms:bypasspolicylockoutsafetycheck": {strconv.FormatBool(bypass)}}
+func bypassConditionKeys(bypass bool) conditionKeys {
+	return conditionKeys{"kms:bypasspolicylockoutsafetycheck": {strconv.FormatBool(bypass)}}
 }
 
 // newPolicy validates a key policy. Unless bypass is set, the policy must still let the caller replace it: later is

@@ -15,8 +15,8 @@ func (s *service) findRotation(
 	ctx context.Context, r *awsjson.Request, in *model.EnableKeyRotationRequest,
 ) (call, error) {
 	in.RotationPeriodInDays = cmp.Or(in.RotationPeriodInDays, new(365))
-	f := facts{"kms:rotationperiodindays": {strconv.Itoa(*in.RotationPeriodInDays)}}
-	return s.key(ctx, r, in.KeyId, kms.Use{Facts: f})
+	f := conditionKeys{"kms:rotationperiodindays": {strconv.Itoa(*in.RotationPeriodInDays)}}
+	return s.key(ctx, r, in.KeyId, kms.Use{ContextKeys: f})
 }
 
 func (s *service) enableKeyRotation(

@@ -22,7 +22,8 @@ func (s *service) getPublicKey(
 
 // signingUse returns the permission needed for Sign or Verify.
 func signingUse(algorithm, messageType string) kms.Use {
-	return kms.Use{Algorithm: algorithm, Facts: facts{"kms:messagetype": {cmp.Or(messageType, kms.RawMessage)}}}
+	return kms.Use{Algorithm: algorithm,
+		ContextKeys: conditionKeys{"kms:messagetype": {cmp.Or(messageType, kms.RawMessage)}}}
 }
 
 func (s *service) findSigning(

@@ -14,8 +14,8 @@ import (
 )
 
 // readTags returns the tags of a request and their condition keys.
-func readTags(list []model.Tag) (map[string]string, facts, error) {
-	all, f, folded := map[string]string{}, facts{}, map[string]bool{}
+func readTags(list []model.Tag) (map[string]string, conditionKeys, error) {
+	all, f, folded := map[string]string{}, conditionKeys{}, map[string]bool{}
 	for _, t := range list {
 		if folded[strings.ToLower(t.TagKey)] { // also if only the case differs: a condition could not tell them apart
 			return nil, nil, errs.New(errs.Invalid, "TagException", "Duplicate tag keys")
@@ -33,7 +33,7 @@ func (s *service) findTagged(
 	if err != nil {
 		return call{}, err
 	}
-	return s.key(ctx, r, in.KeyId, kms.Use{Facts: f})
+	return s.key(ctx, r, in.KeyId, kms.Use{ContextKeys: f})
 }
 
 func (s *service) tagResource(
@@ -46,7 +46,7 @@ func (s *service) tagResource(
 func (s *service) findUntagged(
 	ctx context.Context, r *awsjson.Request, in *model.UntagResourceRequest,
 ) (call, error) {
-	return s.key(ctx, r, in.KeyId, kms.Use{Facts: facts{"aws:tagkeys": in.TagKeys}})
+	return s.key(ctx, r, in.KeyId, kms.Use{ContextKeys: conditionKeys{"aws:tagkeys": in.TagKeys}})
 }
 
 func (s *service) untagResource(

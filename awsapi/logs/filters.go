@@ -34,8 +34,8 @@ func describeMetricFilters(
 	page, next, err := pageOf(in.NextToken, in.Limit, func(after string) iter.Seq2[table.Row[loggroup.Filter], error] {
 		return loggroup.Filters(c.tx, c.g.Name, after)
 	}, func(f *loggroup.Filter) bool {
-		return strings.HasPrefix(f.Name, in.FilterNamePrefix) && admits(opt.Value(in.MetricName), f.Metric) &&
-			admits(opt.Value(in.MetricNamespace), f.Namespace)
+		return strings.HasPrefix(f.Name, in.FilterNamePrefix) && matchesFilter(opt.Value(in.MetricName), f.Metric) &&
+			matchesFilter(opt.Value(in.MetricNamespace), f.Namespace)
 	})
 	out := &model.DescribeMetricFiltersResponse{MetricFilters: []model.MetricFilter{}, NextToken: next}
 	for _, f := range page {

@@ -90,8 +90,8 @@ func (c *call) groups(prefix string) func(string) iter.Seq2[table.Row[loggroup.G
 	}
 }
 
-// admits reports whether filter is empty or equal to value.
-func admits(filter, value string) bool { return filter == "" || filter == value }
+// matchesFilter reports whether filter is empty or equal to value.
+func matchesFilter(filter, value string) bool { return filter == "" || filter == value }
 
 func describeLogGroups(
 	ctx context.Context, c call, in *model.DescribeLogGroupsRequest,
@@ -101,7 +101,7 @@ func describeLogGroups(
 		return nil, loggroup.Invalid("LogGroup name prefix and LogGroup name pattern are mutually exclusive parameters.")
 	}
 	page, next, err := pageOf(in.NextToken, in.Limit, c.groups(in.LogGroupNamePrefix), func(g *loggroup.Group) bool {
-		return strings.Contains(g.Name, part) && admits(in.LogGroupClass, g.Class) &&
+		return strings.Contains(g.Name, part) && matchesFilter(in.LogGroupClass, g.Class) &&
 			(len(names) == 0 || slices.Contains(names, g.Name))
 	})
 	out := &model.DescribeLogGroupsResponse{LogGroups: []model.LogGroup{}, NextToken: next}
@@ -127,7 +127,7 @@ func describeLogGroups(
 func listLogGroups(_ context.Context, c call, in *model.ListLogGroupsRequest) (*model.ListLogGroupsResponse, error) {
 	parts := strings.Split(in.LogGroupNamePattern, "|")
 	page, next, err := pageOf(in.NextToken, in.Limit, c.groups(""), func(g *loggroup.Group) bool {
-		return admits(in.LogGroupClass, g.Class) &&
+		return matchesFilter(in.LogGroupClass, g.Class) &&
 			slices.ContainsFunc(parts, func(part string) bool { return strings.Contains("^"+g.Name, part) })
 	})
 	out := &model.ListLogGroupsResponse{LogGroups: []model.LogGroupSummary{}, NextToken: next}

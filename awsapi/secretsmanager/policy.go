@@ -29,7 +29,7 @@ func (s *service) putResourcePolicy(
 func (s *service) getResourcePolicy(
 	_ context.Context, c call, _ *model.GetResourcePolicyRequest,
 ) (*model.GetResourcePolicyResponse, error) {
-	text, err := s.secrets.IAM.WithPresentNames(c.Policy, c.Named)
+	text, err := s.secrets.IAM.WithCurrentNames(c.Policy, c.Named)
 	return &model.GetResourcePolicyResponse{ARN: &c.arn, Name: &c.Name, ResourcePolicy: opt.NonZero(text)}, err
 }
 

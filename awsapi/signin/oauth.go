@@ -30,9 +30,11 @@ type authorizeRequest struct {
 	CodeChallengeMethod string `json:"-" in:"query=code_challenge_method" check:"required,enum=SHA-256|S256"`
 }
 
-// askForConsent redirects the browser to the console's consent page, because the user's session belongs to the
+// redirectToConsent redirects the browser to the console's consent page, because the user's session belongs to the
 // console's origin.
-func (s *service) askForConsent(_ context.Context, r *awsjson.Request, in *authorizeRequest) (*awsjson.Reply, error) {
+func (s *service) redirectToConsent(
+	_ context.Context, r *awsjson.Request, in *authorizeRequest,
+) (*awsjson.Reply, error) {
 	a := iam.Authorization{ClientID: in.ClientID, RedirectURI: in.RedirectURI, Challenge: in.CodeChallenge}
 	if err := cmp.Or(a.Check(), checkNotEndpoint(r, a)); err != nil {
 		return nil, err
@@ -99,7 +101,7 @@ func (s *service) createToken(ctx context.Context, r *awsjson.Request, in *token
 	c, refresh, err := s.iam.SignIns.Token(ctx, iam.TokenRequest{
 		ClientID: in.ClientID, RedirectURI: in.RedirectURI, Code: iam.NewSecret(in.Code),
 		Verifier: iam.NewSecret(in.CodeVerifier), RefreshToken: iam.NewSecret(in.RefreshToken), DPoPKey: key,
-		Region: s.region, Facts: r,
+		Region: s.region, ContextKeys: r,
 	})
 	r.Who = c.Principal
 	if err != nil {

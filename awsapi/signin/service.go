@@ -52,25 +52,27 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 		op
 		awsjson.Action
 	}{
-		"SignInWithAccessKey": {op{Route: post + "/access-key", Event: login}, awsjson.Do(byOwnRules, s.byAccessKey)},
+		"SignInWithAccessKey": {op{Route: post + "/access-key", Event: login},
+			awsjson.Do(noPermissionRequired, s.byAccessKey)},
 		"SignInWithPassword": {op{Route: post + "/password", Event: login, Unsigned: true},
-			awsjson.Do(byOwnRules, s.byPassword)},
+			awsjson.Do(noPermissionRequired, s.byPassword)},
 		"SignInWithLink": {op{Route: post + "/link", Event: login, Unsigned: true},
-			awsjson.Do(byOwnRules, s.byLink)},
+			awsjson.Do(noPermissionRequired, s.byLink)},
 		"SignInWithProvider": {op{Route: post + "/oidc", Event: login, Unsigned: true},
-			awsjson.Do(byOwnRules, s.byProvider)},
+			awsjson.Do(noPermissionRequired, s.byProvider)},
 		"GetProviderRedirect": {op{Route: post + "/oidc/start", Unsigned: true},
-			awsjson.Do(byOwnRules, s.startWithProvider)},
-		"ListProviderRoles": {op{Route: post + "/oidc/roles", Unsigned: true}, awsjson.Do(byOwnRules, s.rolesOfCode)},
-		"CreateSignInLink":  {op{Route: post + "/links"}, awsjson.Do(byOwnRules, s.createLink)},
-		"SignOut":           {op{Route: post + "/sign-out"}, awsjson.Do(byOwnRules, s.signOut)},
+			awsjson.Do(noPermissionRequired, s.startWithProvider)},
+		"ListProviderRoles": {op{Route: post + "/oidc/roles", Unsigned: true},
+			awsjson.Do(noPermissionRequired, s.rolesOfCode)},
+		"CreateSignInLink": {op{Route: post + "/links"}, awsjson.Do(noPermissionRequired, s.createLink)},
+		"SignOut":          {op{Route: post + "/sign-out"}, awsjson.Do(noPermissionRequired, s.signOut)},
 
 		"GetConsentPage": {op{Route: "GET " + authorizePath, Status: 302, Unsigned: true},
-			awsjson.Do(byOwnRules, s.askForConsent)},
+			awsjson.Do(noPermissionRequired, s.redirectToConsent)},
 
-		"AuthorizeOAuth2Access": {op{Route: post + "/consent"}, awsjson.Do(byOwnRules, s.consent)},
+		"AuthorizeOAuth2Access": {op{Route: post + "/consent"}, awsjson.Do(noPermissionRequired, s.consent)},
 		"CreateOAuth2Token": {op{Route: "POST " + tokenPath, Unsigned: true},
-			awsjson.Do(byOwnRules, s.createToken)},
+			awsjson.Do(noPermissionRequired, s.createToken)},
 	} {
 		api.Operations[name], api.Actions[name] = row.op, row.Action
 	}
@@ -142,7 +144,8 @@ func (s *service) byPassword(ctx context.Context, r *awsjson.Request, in *passwo
 	}
 	c, who, err := s.iam.SignIns.WithPassword(ctx, iam.PasswordSignIn{
 		Account: in.Account, User: in.UserName, Password: iam.NewSecret(in.Password),
-		NewPassword: iam.NewSecret(in.NewPassword), Code: iam.NewSecret(in.TokenCode), Source: r.Source(), Facts: r,
+		NewPassword: iam.NewSecret(in.NewPassword), Code: iam.NewSecret(in.TokenCode), Source: r.Source(),
+		ContextKeys: r,
 	})
 	r.Who = who
 	if who.UserName == "" { // as in AWS, do not log an unknown user name: it may be a password
@@ -184,9 +187,9 @@ func (s *service) signOut(ctx context.Context, r *awsjson.Request, _ *awsjson.No
 	return awsjson.None{}, s.iam.SignIns.SignOut(ctx, r.Who)
 }
 
-// byOwnRules is the authorization step of every sign-in action. It requires no IAM permission, because each action
-// verifies its own credentials.
-func byOwnRules[In any](_ context.Context, r *awsjson.Request, _ In) (*awsjson.Request, error) {
+// noPermissionRequired is the authorization step of every sign-in action. It requires no IAM permission, because each
+// action verifies its own credentials.
+func noPermissionRequired[In any](_ context.Context, r *awsjson.Request, _ In) (*awsjson.Request, error) {
 	r.RequireNothing()
 	return r, nil
 }

@@ -34,18 +34,18 @@ type call struct {
 	ref    queue.Ref
 	t      *topic.Topic // nil if it does not exist
 	sub    *topic.Subscription
-	// ask means that sub's confirmation token must be sent after the commit.
-	ask bool
+	// sendConfirmation means that sub's confirmation token must be sent after the commit.
+	sendConfirmation bool
 }
 
 // Within implements awshttp.Call.
 func (c *call) Within(ctx context.Context, attempt func() error) error {
 	err := c.topics.Tables.Update(ctx, c.Account(), func(tx table.Tx) error {
-		c.tx, c.ask = tx, false
+		c.tx, c.sendConfirmation = tx, false
 		return attempt()
 	})
-	if err == nil && c.ask {
-		return c.topics.AskToConfirm(ctx, c.t, c.sub, c.Action == "Unsubscribe")
+	if err == nil && c.sendConfirmation {
+		return c.topics.SendConfirmation(ctx, c.t, c.sub, c.Action == "Unsubscribe")
 	}
 	return err
 }

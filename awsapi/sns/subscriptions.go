@@ -35,7 +35,7 @@ func subscribe(_ context.Context, c *call, in *model.SubscribeInput) (_ *model.S
 	if err != nil {
 		return nil, err
 	}
-	if c.ask = c.sub.Pending; c.ask && !opt.Value(in.ReturnSubscriptionArn) {
+	if c.sendConfirmation = c.sub.Pending; c.sendConfirmation && !opt.Value(in.ReturnSubscriptionArn) {
 		return &model.SubscribeResponse{SubscriptionArn: new("pending confirmation")}, nil
 	}
 	return &model.SubscribeResponse{SubscriptionArn: new(c.topics.SubscriptionARN(c.sub))}, nil
@@ -101,7 +101,7 @@ func unsubscribe(_ context.Context, c *call, _ *model.UnsubscribeInput) (*none, 
 		return nil, errs.New(errs.Denied, unauthorized, "Only a signed request can delete this subscription.")
 	}
 	c.Who.Owners.Add(c.ref.Account)
-	c.sub.Pending, c.sub.Asked, c.ask = true, time.Now(), true
+	c.sub.Pending, c.sub.Asked, c.sendConfirmation = true, time.Now(), true
 	return nil, c.sub.Save(c.tx, c.t)
 }
 

@@ -153,7 +153,7 @@ func (r *Request) decode(in any, invalid errs.Reason) error {
 	if r.protocol == xmlProtocol {
 		return decodeXML(r.body, in, invalid)
 	}
-	if err := r.affordDecoding(invalid); err != nil {
+	if err := r.checkDecodingLimit(invalid); err != nil {
 		return err
 	}
 	if r.protocol == cborProtocol {

@@ -65,7 +65,7 @@ func (flat Flattening) decodeMembers(d *query.Decoder, n *query.Node, structure 
 			*to = d.Map(n, f.Name)
 		case *[]float64:
 			for _, item := range d.List(n, f.Name) {
-				*to = append(*to, opt.Value(d.Float(item.Place())))
+				*to = append(*to, opt.Value(d.Float(item.Location())))
 			}
 		default:
 			if f.Type.Kind() == reflect.Slice {
@@ -96,7 +96,7 @@ func (flat Flattening) decodeItems(d *query.Decoder, n *query.Node, f reflect.St
 	d.Struct(n, f.Name) // some clients send an empty list under the name of the field
 	for _, item := range d.FlatList(n, name) {
 		if f.Type.Kind() == reflect.Slice {
-			member.Set(reflect.Append(member, decode(item.Place())))
+			member.Set(reflect.Append(member, decode(item.Location())))
 			continue
 		}
 		if member.IsNil() {

@@ -38,8 +38,8 @@ func Untyped(f func(context.Context, *Request, Message) (out any, in awshttp.Inp
 	}
 }
 
-// GiveUpTurn releases the account's concurrency slot while this call waits for background work.
-func (r *Request) GiveUpTurn() { httpd.GiveUpTurn(r.fctx) }
+// ReleaseSlot releases the account's concurrency slot while this call waits for background work.
+func (r *Request) ReleaseSlot() { httpd.ReleaseSlot(r.fctx) }
 
 // Exception returns an error that becomes a response as it is. cause, which may be nil, is for the log.
 func Exception(status int, code, message string, cause error) error {

@@ -47,7 +47,7 @@ type Request struct {
 	form       *query.Form // in the Query protocol
 }
 
-// Conditions implements iam.Facts.
+// Conditions implements iam.ContextKeys.
 func (r *Request) Conditions() map[string][]string { return r.ConditionKeys(r.server.cfg.Region) }
 
 // Source returns the address of the client.
@@ -89,12 +89,12 @@ func (r *Request) Unpark(ctx context.Context) bool {
 	if r.fctx == nil {
 		return true
 	}
-	live, err := r.server.cfg.IAM.Follow(ctx, r.Who)
+	live, err := r.server.cfg.IAM.TrackPrincipal(ctx, r.Who)
 	if err == nil {
 		_, err = live.Principal(ctx)
 	}
 	return err == nil && httpd.Admit(r.fctx, r.Who.AccountID, throttle.BufferedFor(r.Who.Root)) &&
-		!httpd.ClientOf(r.fctx).HasLeft()
+		!httpd.ClientOf(r.fctx).Disconnected()
 }
 
 // Authorize returns AccessDeniedException unless the caller may perform q. The action defaults to the request's action,

@@ -206,7 +206,7 @@ func (s *Server) Invoke(ctx context.Context, caller awshttp.Caller, name string,
 	}
 	r := &Request{Caller: caller, ID: uuid.NewString(), Start: time.Now(), server: s, invoked: input}
 	e := awshttp.Event{Service: s.api.SigningName, Method: fasthttp.MethodPost}
-	s.note(r, &e, name)
+	s.fillEvent(r, &e, name)
 	out, err := s.perform(ctx, r, name)
 	if err == nil {
 		e.Output, err = r.encode(out)
@@ -327,7 +327,7 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 // perform runs an action for an authenticated caller.
 func (s *Server) perform(ctx context.Context, r *Request, name string) (out any, err error) {
 	defer s.recoverPanic(r, &err)
-	r.Who.Facts, r.Who.Owners = r, &iam.Owners{Service: s.policyName()}
+	r.Who.ContextKeys, r.Who.Owners = r, &iam.Owners{Service: s.policyName()}
 	r.Who.EndpointPolicy = r.Origin.EndpointPolicy()
 	r.Who.MarkUsed(s.policyName(), r.Start)
 	return s.api.Actions[name](budget.For(ctx, name), r)
@@ -356,11 +356,11 @@ func (s *Server) identify(r *Request, e *awshttp.Event) (name string, err error)
 		}
 		name = r.form.Action
 	}
-	s.note(r, e, name)
+	s.fillEvent(r, e, name)
 	return name, nil
 }
 
-func (s *Server) note(r *Request, e *awshttp.Event, name string) {
+func (s *Server) fillEvent(r *Request, e *awshttp.Event, name string) {
 	if op, ok := s.api.Operations[name]; ok {
 		r.Action = s.policyName() + ":" + name
 		e.Operation, e.Status = s.policyName()+":"+cmp.Or(op.Event, name), cmp.Or(op.Status, fasthttp.StatusOK)

@@ -16,9 +16,9 @@ const (
 	stepsOfContainer = 100 // a list, a map or a structure
 )
 
-// affordDecoding returns an error if the body has too many values. It must run before decoding, because one byte of
+// checkDecodingLimit returns an error if the body has too many values. It must run before decoding, because one byte of
 // input can allocate a struct of hundreds of bytes. invalid is the exception to return.
-func (r *Request) affordDecoding(invalid errs.Reason) error {
+func (r *Request) checkDecodingLimit(invalid errs.Reason) error {
 	var steps, longest int
 	if r.protocol == cborProtocol {
 		steps = measureCBOR(r.body) // the decoder limits the lengths

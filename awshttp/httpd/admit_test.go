@@ -75,7 +75,7 @@ func TestTransfersThatWaitForTheirClientsHoldNoTurns(t *testing.T) {
 	c := dialFrom(t, s, "127.0.0.1")
 	for _, upload := range []bool{true, false} {
 		testutil.Eventually(t, "each busy account has one turn", func() bool {
-			return call(t, c, "A") == 200 && gate.Counts.Turns.Load() == 1
+			return call(t, c, "A") == 200 && gate.Counts.Slots.Load() == 1
 		})
 		defer stall(t, s, admitted, upload).Close()
 		if got := call(t, c, "A"); got != 200 {

@@ -12,8 +12,8 @@ type Client struct{ conn *conn }
 // ClientOf returns the client of a request.
 func ClientOf(ctx *fasthttp.RequestCtx) Client { return Client{connOf(ctx)} }
 
-// HasLeft reports whether the connection is closed, or the client has closed its sending half.
-func (c Client) HasLeft() bool {
+// Disconnected reports whether the connection is closed, or the client has closed its sending half.
+func (c Client) Disconnected() bool {
 	return c.conn != nil && (c.conn.closed.Load() || hasHungUp(c.conn.Conn))
 }
 

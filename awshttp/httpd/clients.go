@@ -114,7 +114,7 @@ func Admit(ctx *fasthttp.RequestCtx, account string, kind throttle.Kind) bool {
 	c.admitted = true
 	admitted := c.beginCall(account, kind)
 	if c.received > freeBytes {
-		c.call.Repay(time.Duration(c.received) * workPerByte)
+		c.call.ChargeTime(time.Duration(c.received) * workPerByte)
 	}
 	return admitted
 }
@@ -127,9 +127,9 @@ func (c *conn) beginCall(account string, kind throttle.Kind) bool {
 	return admitted
 }
 
-// GiveUpTurn releases the account's concurrency slot, while the request waits for background work. From then on the
-// request does not count for [Stalls], so a long poll must call GiveUpTurn.
-func GiveUpTurn(ctx *fasthttp.RequestCtx) {
+// ReleaseSlot releases the account's concurrency slot, while the request waits for background work. From then on the
+// request does not count for [Stalls], so a long poll must call ReleaseSlot.
+func ReleaseSlot(ctx *fasthttp.RequestCtx) {
 	if c := connOf(ctx); c != nil {
 		c.call.Pause()
 		c.busy.stop()
@@ -139,7 +139,7 @@ func GiveUpTurn(ctx *fasthttp.RequestCtx) {
 // smallRequest is the memory that a parked request may keep without being counted, like the buffers of its connection.
 const smallRequest = 8 << 10
 
-// Park is like [GiveUpTurn], and also lets another call of the account build a response. So any number of requests can
+// Park is like [ReleaseSlot], and also lets another call of the account build a response. So any number of requests can
 // be parked. Call [Admit] again before building a large response.
 func Park(ctx *fasthttp.RequestCtx) {
 	if c := connOf(ctx); c != nil {
@@ -175,7 +175,7 @@ func (l *sharedListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		if a := l.clients.client(ipOf(nc.RemoteAddr())); l.clients.conns.Take(a, 1) {
-			return &sharedConn{nc, sync.OnceFunc(func() { l.clients.conns.Give(a, 1) })}, nil
+			return &sharedConn{nc, sync.OnceFunc(func() { l.clients.conns.Release(a, 1) })}, nil
 		}
 		_ = nc.Close()
 	}
@@ -183,7 +183,7 @@ func (l *sharedListener) Accept() (net.Conn, error) {
 
 type sharedConn struct {
 	net.Conn
-	leave func()
+	release func()
 }
 
 // CloseWrite closes the sending half, if the connection supports half-close.
@@ -195,7 +195,7 @@ func (c *sharedConn) CloseWrite() error {
 }
 
 func (c *sharedConn) Close() error {
-	defer c.leave()
+	defer c.release()
 	return c.Conn.Close()
 }
 

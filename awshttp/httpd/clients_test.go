@@ -180,9 +180,9 @@ func TestRequestLearnsThatItsClientHasLeft(t *testing.T) {
 	testutil.MustGet(io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\n\r\n"))(t)
 	client := <-clients
 	testutil.MustGet(io.WriteString(c, "GET /"))(t)
-	if client.HasLeft() {
+	if client.Disconnected() {
 		t.Error("a client that sends its next request counts as gone")
 	}
 	testutil.Must(t, c.Close())
-	testutil.Eventually(t, "the client counts as gone", client.HasLeft)
+	testutil.Eventually(t, "the client counts as gone", client.Disconnected)
 }

@@ -38,7 +38,7 @@ type conn struct {
 
 	call     throttle.Call // see Admit
 	busy     stopwatch
-	signer   signer // see Follow
+	signer   signer // see TrackCredentials
 	admitted bool   // Admit was called for the current request
 	received int    // bytes read for the current request before Admit
 
@@ -125,7 +125,7 @@ func (c *conn) release() {
 	if c.held.Load() != 0 {
 		c.counted.Lock()
 		defer c.counted.Unlock()
-		c.l.clients.memory.Give(c.client, c.held.Swap(0))
+		c.l.clients.memory.Release(c.client, c.held.Swap(0))
 	}
 }
 
@@ -156,12 +156,12 @@ func (c *conn) countTo(client netip.Addr) bool {
 	return true
 }
 
-// leave releases everything that was charged for a closed connection.
-func (c *conn) leave() {
+// releaseLimits releases everything that was charged for a closed connection.
+func (c *conn) releaseLimits() {
 	c.counted.Lock()
 	defer c.counted.Unlock()
-	c.l.clients.memory.Give(c.client, c.held.Swap(0))
-	c.l.clients.conns.Give(c.client, 1)
+	c.l.clients.memory.Release(c.client, c.held.Swap(0))
+	c.l.clients.conns.Release(c.client, 1)
 }
 
 func (c *conn) Read(p []byte) (int, error) {

@@ -111,7 +111,7 @@ func (l *listener) remember(c *conn) {
 }
 
 func (l *listener) forget(c *conn) {
-	c.leave()
+	c.releaseLimits()
 	c.busy.remove()
 	l.mu.Lock()
 	defer l.mu.Unlock()

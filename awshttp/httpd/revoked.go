@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// checkSignersEvery is the interval at which CutRevoked looks at the credentials of running requests.
+// checkSignersEvery is the interval at which DisconnectRevoked looks at the credentials of running requests.
 const checkSignersEvery = 3 * time.Second
 
 // signer holds the credentials of a connection's current request, or the zero value.
@@ -34,15 +34,16 @@ func (s *signer) get() iam.Live {
 	return s.live
 }
 
-// Follow registers the credentials of a request whose body or response may take long. See [Server.CutRevoked].
-func Follow(ctx *fasthttp.RequestCtx, live iam.Live) {
+// TrackCredentials registers the credentials of a request whose body or response may take long. See
+// [Server.DisconnectRevoked].
+func TrackCredentials(ctx *fasthttp.RequestCtx, live iam.Live) {
 	if c := connOf(ctx); c != nil {
 		c.signer.set(live)
 	}
 }
 
-// CutRevoked closes the connections of running requests whose credentials have been revoked, until ctx is done.
-func (s *Server) CutRevoked(ctx context.Context) {
+// DisconnectRevoked closes the connections of running requests whose credentials have been revoked, until ctx is done.
+func (s *Server) DisconnectRevoked(ctx context.Context) {
 	for tick := time.Tick(checkSignersEvery); ; {
 		select {
 		case <-ctx.Done():

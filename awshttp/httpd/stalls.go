@@ -77,8 +77,8 @@ func (c *Clients) Stalls() Stalls {
 	return found
 }
 
-// NoteProgress signals that a request with many items has finished an item. Any goroutine of the handler may call it.
-func NoteProgress(ctx *fasthttp.RequestCtx) {
+// RecordProgress signals that a request with many items has finished an item. Any goroutine of the handler may call it.
+func RecordProgress(ctx *fasthttp.RequestCtx) {
 	if c := connOf(ctx); c != nil {
 		c.busy.startIf(c.busy.stop())
 	}

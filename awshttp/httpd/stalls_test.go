@@ -27,7 +27,7 @@ func TestOnlyWaitingForTheServerIsAStall(t *testing.T) {
 	background := func(ctx *fasthttp.RequestCtx, progresses bool) {
 		progress, done := WatchWork(ctx)
 		defer done()
-		GiveUpTurn(ctx)
+		ReleaseSlot(ctx)
 		for range 5 {
 			time.Sleep(long / 5)
 			if progresses {
@@ -44,12 +44,12 @@ func TestOnlyWaitingForTheServerIsAStall(t *testing.T) {
 		"a long copy":                {0, func(ctx *fasthttp.RequestCtx) { background(ctx, true) }},
 		"a client that sends little": {0, func(ctx *fasthttp.RequestCtx) { _, _ = io.ReadAll(BodyStream(ctx)) }},
 		"a client that reads little": {0, func(ctx *fasthttp.RequestCtx) { _, _ = ctx.Conn().Write([]byte("x")) }},
-		"a long poll":                {0, func(ctx *fasthttp.RequestCtx) { GiveUpTurn(ctx); time.Sleep(long) }},
+		"a long poll":                {0, func(ctx *fasthttp.RequestCtx) { ReleaseSlot(ctx); time.Sleep(long) }},
 		"a tunnel":                   {0, func(ctx *fasthttp.RequestCtx) { TakeOver(ctx); time.Sleep(long) }},
 		"a request with many items": {0, func(ctx *fasthttp.RequestCtx) {
 			for range 5 {
 				time.Sleep(long / 5)
-				NoteProgress(ctx)
+				RecordProgress(ctx)
 			}
 		}},
 	} {

@@ -39,7 +39,7 @@ func NewPattern(text string) *Pattern {
 
 // Check validates a parameter against c, and records any violation in the wording of the awsQuery services.
 func (d *Decoder) Check(n *Node, name string, required bool, c *Constraint) {
-	kid := cmp.Or(n.kids[name], &Node{name: name, up: n})
+	kid := cmp.Or(n.children[name], &Node{name: name, parent: n})
 	value, rule := "'"+errs.Clip(kid.value)+"' ", ""
 	size, what := utf8.RuneCountInString(kid.value), "length"
 	switch c.Type {
@@ -49,7 +49,7 @@ func (d *Decoder) Check(n *Node, name string, required bool, c *Constraint) {
 	case "list":
 		members := d.List(n, name)
 		for _, m := range members {
-			d.Check(m.up, m.name, true, c.Member)
+			d.Check(m.parent, m.name, true, c.Member)
 		}
 		size = len(members)
 	}
@@ -57,7 +57,7 @@ func (d *Decoder) Check(n *Node, name string, required bool, c *Constraint) {
 		value = ""
 	}
 	switch {
-	case !kid.set && kid.kids == nil:
+	case !kid.set && kid.children == nil:
 		if required {
 			value, rule = "null ", "not be null"
 		}

@@ -75,7 +75,7 @@ func (d *Decoder) fail(e *queryerr.Error) {
 
 // take returns the value of the parameter name below n, and marks it as read.
 func (d *Decoder) take(n *Node, name string) (*Node, bool) {
-	kid := n.kids[name]
+	kid := n.children[name]
 	if kid == nil || !kid.set {
 		return nil, false
 	}
@@ -86,11 +86,11 @@ func (d *Decoder) take(n *Node, name string) (*Node, bool) {
 // read marks a parameter as read, and adds it to the input.
 func (d *Decoder) read(n *Node) {
 	n.read = true
-	d.input.params = append(d.input.params, param{n.as, n.value})
+	d.input.params = append(d.input.params, param{n.inputName, n.value})
 }
 
-// spell replaces the most recently read value in the Input with its canonical form.
-func (d *Decoder) spell(value string) { d.input.params[len(d.input.params)-1].value = value }
+// setSpelling replaces the most recently read value in the Input with its canonical form.
+func (d *Decoder) setSpelling(value string) { d.input.params[len(d.input.params)-1].value = value }
 
 // String reads a string.
 func (d *Decoder) String(n *Node, name string) *string {
@@ -162,10 +162,10 @@ func (d *Decoder) Bool(n *Node, name string) *bool {
 	}
 	switch {
 	case strings.EqualFold(kid.value, "true"):
-		d.spell("true")
+		d.setSpelling("true")
 		return new(true)
 	case strings.EqualFold(kid.value, "false"):
-		d.spell("false")
+		d.setSpelling("false")
 		return new(false)
 	}
 	d.fail(queryerr.New(queryerr.InvalidParameterValue,
@@ -201,7 +201,7 @@ func (d *Decoder) integer(kid *Node, least, most int) *int {
 	case int(v) > most:
 		d.fail(queryerr.High(kid.path(), int(v), most))
 	}
-	d.spell(strconv.FormatInt(v, 10))
+	d.setSpelling(strconv.FormatInt(v, 10))
 	return new(int(v))
 }
 
@@ -218,7 +218,7 @@ func (d *Decoder) Long(n *Node, name string) *int64 {
 			errs.Clip(kid.value), queryerr.Name(kid.path())))
 		return nil
 	}
-	d.spell(strconv.FormatInt(v, 10))
+	d.setSpelling(strconv.FormatInt(v, 10))
 	return &v
 }
 
@@ -235,7 +235,7 @@ func (d *Decoder) Float(n *Node, name string) *float64 {
 			errs.Clip(kid.value), queryerr.Name(kid.path())))
 		return nil
 	}
-	d.spell(strconv.FormatFloat(v, 'f', -1, 64))
+	d.setSpelling(strconv.FormatFloat(v, 'f', -1, 64))
 	return &v
 }
 
@@ -252,7 +252,7 @@ func (d *Decoder) Time(n *Node, name string) *time.Time {
 	}
 	for _, layout := range timeLayouts {
 		if t, err := time.Parse(layout, kid.value); err == nil {
-			d.spell(t.UTC().Format(time.RFC3339Nano))
+			d.setSpelling(t.UTC().Format(time.RFC3339Nano))
 			return new(t.UTC())
 		}
 	}
@@ -277,7 +277,7 @@ func (d *Decoder) Blob(n *Node, name string) []byte {
 			kid.path()))
 		return nil
 	}
-	d.spell(base64.StdEncoding.EncodeToString(b))
+	d.setSpelling(base64.StdEncoding.EncodeToString(b))
 	return b
 }
 
@@ -289,7 +289,7 @@ func (d *Decoder) List(n *Node, name string) []*Node { return d.list(n, name, d.
 func (d *Decoder) FlatList(n *Node, name string) []*Node { return d.list(n, name, true) }
 
 func (d *Decoder) list(n *Node, name string, flat bool) []*Node {
-	kid := n.kids[name]
+	kid := n.children[name]
 	if kid == nil {
 		return nil
 	}
@@ -297,10 +297,10 @@ func (d *Decoder) list(n *Node, name string, flat bool) []*Node {
 		kid.read = true // some clients send this for an empty list
 	}
 	if !flat {
-		kid = cmp.Or(kid.kids["member"], &Node{})
+		kid = cmp.Or(kid.children["member"], &Node{})
 	}
 	if flat && kid.unnumbered() {
-		kid.rename(kid.as + ".1")
+		kid.rename(kid.inputName + ".1")
 		return []*Node{kid}
 	}
 	list, _ := kid.members() // a member without a number stays unread, so Err reports it
@@ -310,7 +310,7 @@ func (d *Decoder) list(n *Node, name string, flat bool) []*Node {
 	}
 	for i, member := range list {
 		if number := strconv.Itoa(i + 1); member.name != number {
-			member.rename(kid.as + "." + number)
+			member.rename(kid.inputName + "." + number)
 		}
 	}
 	return list
@@ -356,7 +356,7 @@ func (d *Decoder) Ints(n *Node, name string, least, most int) []int {
 // Longs reads a list of 64-bit integers.
 func (d *Decoder) Longs(n *Node, name string) (out []int64) {
 	for _, kid := range d.List(n, name) {
-		if v := d.Long(kid.up, kid.name); v != nil {
+		if v := d.Long(kid.parent, kid.name); v != nil {
 			out = append(out, *v)
 		}
 	}
@@ -365,7 +365,7 @@ func (d *Decoder) Longs(n *Node, name string) (out []int64) {
 
 // Struct returns the node of a structure, or nil if the request has none of its members.
 func (d *Decoder) Struct(n *Node, name string) *Node {
-	kid := n.kids[name]
+	kid := n.children[name]
 	if kid == nil {
 		return nil
 	}
@@ -404,7 +404,7 @@ func tooMany(name string, have, most int) *queryerr.Error {
 // Unsupported reads a parameter that this server does not support. The values in harmless are accepted, since they
 // change nothing. Any other value is an error that names the parameter.
 func (d *Decoder) Unsupported(n *Node, name string, harmless ...string) {
-	kid := n.kids[name]
+	kid := n.children[name]
 	if kid == nil {
 		return
 	}
@@ -423,7 +423,7 @@ func (d *Decoder) Unsupported(n *Node, name string, harmless ...string) {
 
 // UnsupportedValues refuses some values of a parameter, in the same error as [Decoder.Unsupported].
 func (d *Decoder) UnsupportedValues(n *Node, name string, values ...string) {
-	if kid := n.kids[name]; kid != nil && len(d.refused) < MaxNamed && slices.Contains(values, kid.value) {
+	if kid := n.children[name]; kid != nil && len(d.refused) < MaxNamed && slices.Contains(values, kid.value) {
 		d.refuseValue(kid)
 	}
 }
@@ -447,11 +447,11 @@ func appendRefused(list []*Node, n *Node, harmless []string) []*Node {
 // Map reads a map of strings in the dialect AWS.
 func (d *Decoder) Map(n *Node, name string) map[string]string {
 	kid := d.Struct(n, name)
-	if kid == nil || kid.kids["entry"] == nil {
+	if kid == nil || kid.children["entry"] == nil {
 		return nil
 	}
 	all := map[string]string{}
-	for _, entry := range kid.kids["entry"].order {
+	for _, entry := range kid.children["entry"].order {
 		all[opt.Value(d.String(entry, "key"))] = opt.Value(d.String(entry, "value"))
 	}
 	return all

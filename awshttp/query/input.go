@@ -31,7 +31,7 @@ func (in Input) Lookup(name string) (string, bool) {
 func (in Input) Values(pattern string) []string {
 	var out []string
 	for _, p := range in.params {
-		if _, ok := fits(pattern, p.name); ok && p.value != "" {
+		if _, ok := matchName(pattern, p.name); ok && p.value != "" {
 			out = append(out, p.value)
 		}
 	}
@@ -42,12 +42,12 @@ func (in Input) Values(pattern string) []string {
 func (in Input) Tags(list string, yield func(key, value string)) {
 	values, keys := map[string]string{}, list+".*.Key"
 	for _, p := range in.params {
-		if number, ok := fits(list+".*.Value", p.name); ok {
+		if number, ok := matchName(list+".*.Value", p.name); ok {
 			values[number] = p.value
 		}
 	}
 	for _, p := range in.params {
-		if number, ok := fits(keys, p.name); ok {
+		if number, ok := matchName(keys, p.name); ok {
 			yield(p.value, values[number])
 		}
 	}
@@ -115,8 +115,8 @@ func (p param) part(offset int) string {
 	return part
 }
 
-// fits reports whether a name matches a pattern, and returns the part that the last * matches.
-func fits(pattern, name string) (star string, ok bool) {
+// matchName reports whether a name matches a pattern, and returns the part that the last * matches.
+func matchName(pattern, name string) (star string, ok bool) {
 	for {
 		p, morePattern, p1 := strings.Cut(pattern, ".")
 		n, moreName, n1 := strings.Cut(name, ".")

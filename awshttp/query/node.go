@@ -10,14 +10,14 @@ import (
 
 // Node is a parameter, or a common prefix of parameters.
 type Node struct {
-	name  string // the last part of the name; empty for the root
-	as    string // the whole name in the Input
-	up    *Node
-	value string
-	set   bool // the request has a parameter with exactly this name
-	read  bool // a decoder has read the value
-	kids  map[string]*Node
-	order []*Node // the children in request order, for deterministic errors
+	name      string // the last part of the name; empty for the root
+	inputName string // the whole name in the Input
+	parent    *Node
+	value     string
+	set       bool // the request has a parameter with exactly this name
+	read      bool // a decoder has read the value
+	children  map[string]*Node
+	order     []*Node // the children in request order, for deterministic errors
 }
 
 func (n *Node) add(name, value string) error {
@@ -33,13 +33,13 @@ func (n *Node) add(name, value string) error {
 		if step == "" {
 			return malformed("the name %q has an empty part", name)
 		}
-		kid := at.kids[step]
+		kid := at.children[step]
 		if kid == nil {
-			kid = &Node{name: step, as: name[:len(name)-len(rest)+len(step)], up: at}
-			if at.kids == nil {
-				at.kids = make(map[string]*Node)
+			kid = &Node{name: step, inputName: name[:len(name)-len(rest)+len(step)], parent: at}
+			if at.children == nil {
+				at.children = make(map[string]*Node)
 			}
-			at.kids[step] = kid
+			at.children[step] = kid
 			at.order = append(at.order, kid)
 		}
 		at = kid
@@ -57,7 +57,7 @@ func (n *Node) add(name, value string) error {
 
 // Lower converts the value of a parameter to lower case and returns n.
 func (n *Node) Lower(name string) *Node {
-	if kid := n.kids[name]; kid != nil {
+	if kid := n.children[name]; kid != nil {
 		kid.value = strings.ToLower(kid.value)
 	}
 	return n
@@ -65,7 +65,7 @@ func (n *Node) Lower(name string) *Node {
 
 // rename changes the names of n and of the nodes below n in the Input.
 func (n *Node) rename(as string) {
-	n.as = as
+	n.inputName = as
 	for _, kid := range n.order {
 		kid.rename(as + "." + kid.name)
 	}
@@ -73,10 +73,10 @@ func (n *Node) rename(as string) {
 
 // path returns the full name of the node.
 func (n *Node) path() string {
-	if n.up == nil {
+	if n.parent == nil {
 		return ""
 	}
-	if p := n.up.path(); p != "" {
+	if p := n.parent.path(); p != "" {
 		return p + "." + n.name
 	}
 	return n.name
@@ -113,7 +113,7 @@ func (n *Node) unnumbered() bool {
 
 // appendUnread appends the names of the parameters that were not read, until the list has MaxNamed.
 func (n *Node) appendUnread(names []string) []string {
-	if n.set && !n.read && n.up != nil && len(names) < MaxNamed {
+	if n.set && !n.read && n.parent != nil && len(names) < MaxNamed {
 		names = append(names, errs.Clip(n.path()))
 	}
 	for _, kid := range n.order {
@@ -122,6 +122,6 @@ func (n *Node) appendUnread(names []string) []string {
 	return names
 }
 
-// Place returns the parent and name to pass to a [Decoder] method in order to read n itself, for example as a list
+// Location returns the parent and name to pass to a [Decoder] method in order to read n itself, for example as a list
 // item.
-func (n *Node) Place() (parent *Node, name string) { return n.up, n.name }
+func (n *Node) Location() (parent *Node, name string) { return n.parent, n.name }

@@ -122,7 +122,7 @@ func (a *Authenticator) Who(
 	case err != nil:
 		return who, err
 	case auth.Scheme == sigv4.V2Query: // has no scope, but covers the path and all parameters, which name the service
-	case signature.Service != a.service && !(body.Kind == Form && madeUp(signature.Service, r.Host)):
+	case signature.Service != a.service && !(body.Kind == Form && derivedFromHostname(signature.Service, r.Host)):
 		return who, &Mismatch{"Credential should be scoped to correct service: '" + a.service + "'.", true}
 	case body.Text != "" && body.Kind != Data && signature.PayloadHash != r.BodySHA256:
 		return who, &Mismatch{Message: "The signature must cover the body of the request."}
@@ -131,9 +131,10 @@ func (a *Authenticator) Who(
 	return who, nil
 }
 
-// madeUp reports whether a signing name is the one that boto 2 derives: the first label of the endpoint's host name.
-// Requests signed for this server's other services never get here, because the router sends them to those services.
-func madeUp(service, host string) bool {
+// derivedFromHostname reports whether a signing name is the one that boto 2 derives: the first label of the endpoint's
+// host name. Requests signed for this server's other services never get here, because the router sends them to those
+// services.
+func derivedFromHostname(service, host string) bool {
 	label, _, _ := strings.Cut(host, ".")
 	withoutPort, _, _ := strings.Cut(label, ":")
 	return service != "s3" && (service == label || service == withoutPort)

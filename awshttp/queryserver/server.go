@@ -323,11 +323,11 @@ func (r *exchange) perform(ctx context.Context, known bool) (Result, error) {
 			errs.Clip(r.form.Action))
 	}
 	r.Who.EndpointPolicy = r.Origin.EndpointPolicy()
-	r.Who.Facts = r // for whatever the action does in the caller's name: reading S3, using a key, passing a role
+	r.Who.ContextKeys = r // for whatever the action does in the caller's name: reading S3, using a key, passing a role
 	return r.service.Run(budget.For(ctx, r.Action), &r.Request)
 }
 
-// Conditions implements iam.Facts.
+// Conditions implements iam.ContextKeys.
 func (r *exchange) Conditions() map[string][]string { return r.ConditionKeys(r.cfg.Region) }
 
 func (s *Server) isEC2() bool { return s.service.Dialect == query.EC2 }

@@ -30,7 +30,7 @@ const MaxResponseBytes = 24 << 20
 // How long a call waits at most. Waiting slows a client down at no cost to the server, whereas a client that is refused
 // at once may call again at once.
 const (
-	turnTimeout   = 5 * time.Second
+	slotTimeout   = 5 * time.Second
 	bufferTimeout = 30 * time.Second
 	// A client may begin its next call before the server has noticed the end of the last one.
 	concurrentTimeout = 100 * time.Millisecond
@@ -71,7 +71,7 @@ type Call struct {
 	memory   *weighted.Weighted // the account's response memory, for the kind of the call
 	reserved int64              // bytes of memory
 
-	hasTurn, isConcurrent, isBuffered bool // which semaphores of the account the call holds
+	hasSlot, isConcurrent, isBuffered bool // which semaphores of the account the call holds
 }
 
 // Begin waits until a call of an account may begin, and returns false if the call is refused. [Call.End] must follow in
@@ -83,7 +83,7 @@ func (c *Call) Begin(g *Gate, account string, kind Kind) bool {
 	if c.gate != g || c.account.id != account {
 		c.gate, c.account = g, g.account(account)
 	}
-	g.notice(c.account)
+	g.markActive(c.account)
 	refusals, waited := c.begin(kind)
 	if waited {
 		g.Counts.Delayed.Add(1)
@@ -93,7 +93,7 @@ func (c *Call) Begin(g *Gate, account string, kind Kind) bool {
 	}
 	refusals.Add(1)
 	c.end()
-	if refusals != &g.Counts.RefusedCompetition && g.Counts.Turns.Load() > 0 {
+	if refusals != &g.Counts.RefusedContention && g.Counts.Slots.Load() > 0 {
 		time.Sleep(refusalPause)
 	}
 	return false
@@ -124,8 +124,8 @@ func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 	// Anonymous callers get only small responses, and must not be able to keep each other out.
 	case kind != Streamed && a.id != Anonymous && !acquire(c.buffers, &c.isBuffered, bufferTimeout):
 		refusals = &counts.RefusedConcurrency
-	case a.turns.size.Load() > 0 && !acquire(&a.turns, &c.hasTurn, turnTimeout):
-		refusals = &counts.RefusedCompetition
+	case a.turns.size.Load() > 0 && !acquire(&a.turns, &c.hasSlot, slotTimeout):
+		refusals = &counts.RefusedContention
 	}
 	return refusals, waited
 }
@@ -134,18 +134,18 @@ func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 func (a *account) limiter(perSecond int64) *rate.Limiter {
 	l := a.rate.Load()
 	if l == nil || l.Limit() != rate.Limit(perSecond) {
-		a.rate.CompareAndSwap(l, rate.NewLimiter(rate.Limit(perSecond), int(min(perSecond, endless))))
+		a.rate.CompareAndSwap(l, rate.NewLimiter(rate.Limit(perSecond), int(min(perSecond, unboundedSlots))))
 		return a.rate.Load()
 	}
 	return l
 }
 
-// Repay charges the account for work done before the caller was known, by holding the call's concurrency slot idle for
-// that long. It returns at once if the call holds no slot or slots are unlimited.
-func (c *Call) Repay(work time.Duration) {
+// ChargeTime charges the account for work done before the caller was known, by holding the call's concurrency slot idle
+// for that long. It returns at once if the call holds no slot or slots are unlimited.
+func (c *Call) ChargeTime(work time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.hasTurn && c.account.turns.size.Load() != endless {
+	if c.hasSlot && c.account.turns.size.Load() != unboundedSlots {
 		time.Sleep(work)
 	}
 }
@@ -158,7 +158,7 @@ func (c *Call) Limited() bool {
 		return false
 	}
 	turns := c.account.turns.size.Load()
-	return turns > 0 && turns != endless
+	return turns > 0 && turns != unboundedSlots
 }
 
 // Pause releases the call's concurrency slot before the server waits for the client. [Call.Resume] must follow.
@@ -169,9 +169,9 @@ func (c *Call) Pause() {
 }
 
 func (c *Call) pause() {
-	if c.hasTurn {
+	if c.hasSlot {
 		c.account.turns.release()
-		c.hasTurn = false
+		c.hasSlot = false
 	}
 }
 
@@ -179,12 +179,12 @@ func (c *Call) pause() {
 func (c *Call) Resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.working || c.hasTurn {
+	if !c.working || c.hasSlot {
 		return
 	}
-	c.gate.notice(c.account)
+	c.gate.markActive(c.account)
 	if c.account.turns.size.Load() > 0 {
-		c.hasTurn, _ = c.account.turns.acquire(resumeTimeout)
+		c.hasSlot, _ = c.account.turns.acquire(resumeTimeout)
 	}
 }
 

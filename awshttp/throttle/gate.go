@@ -19,18 +19,18 @@ const Anonymous = ""
 const (
 	// interval is the time between two adjustments of the concurrency slots.
 	interval = 50 * time.Millisecond
-	// memory is the number of intervals for which an account counts as active after a call, and for which slot limits
-	// stay in effect after the last call has waited.
-	memory = int64(5 * time.Second / interval)
-	// extraTurns is the number of extra slots for an account whose demand is less than a quarter of the busiest
+	// activeIntervals is the number of intervals for which an account counts as active after a call, and for which slot
+	// limits stay in effect after the last call has waited.
+	activeIntervals = int64(5 * time.Second / interval)
+	// extraSlots is the number of extra slots for an account whose demand is less than a quarter of the busiest
 	// account's.
-	extraTurns = 8
-	// outsideTurn is about how long the server works on a call outside of its slot: on the socket, the header and the
-	// signature. Without it, a flood of the cheapest calls would appear to be little demand.
-	outsideTurn = 100 * time.Microsecond
-	// endless is a slot count that is never reached. Unlike 0, which disables the semaphore, it still measures the
-	// account's demand.
-	endless = math.MaxInt32
+	extraSlots = 8
+	// overheadPerCall is about how long the server works on a call outside of its slot: on the socket, the header and
+	// the signature. Without it, a flood of the cheapest calls would appear to be little demand.
+	overheadPerCall = 100 * time.Microsecond
+	// unboundedSlots is a slot count that is never reached. Unlike 0, which disables the semaphore, it still measures
+	// the account's demand.
+	unboundedSlots = math.MaxInt32
 )
 
 // Unlimited is a limit that refuses nothing.
@@ -55,9 +55,9 @@ type Counts struct {
 	Delayed            atomic.Int64 // calls that have waited before they began or were refused
 	RefusedRate        atomic.Int64 // by Limits.Rate
 	RefusedConcurrency atomic.Int64 // by Limits.Concurrent or MaxBuffered
-	RefusedCompetition atomic.Int64 // after waiting for a slot
+	RefusedContention  atomic.Int64 // after waiting for a slot
 	// concurrency slots of each busy account at the moment; 0 while accounts do not compete
-	Turns atomic.Int64
+	Slots atomic.Int64
 }
 
 // Gate decides when the calls of accounts may begin. It is safe for concurrent use.
@@ -117,8 +117,8 @@ func (g *Gate) account(id string) *account {
 	return a
 }
 
-// notice records that an account is active.
-func (g *Gate) notice(a *account) {
+// markActive records that an account is active.
+func (g *Gate) markActive(a *account) {
 	if a.seen.Load() == g.tick.Load() {
 		return
 	}
@@ -129,8 +129,8 @@ func (g *Gate) notice(a *account) {
 		return
 	}
 	g.active[a.id] = a
-	if turns := g.Counts.Turns.Load(); turns > 0 {
-		a.turns.resize(turns + extraTurns)
+	if turns := g.Counts.Slots.Load(); turns > 0 {
+		a.turns.resize(turns + extraSlots)
 	}
 	select {
 	case g.wake <- struct{}{}:
@@ -148,7 +148,7 @@ func (g *Gate) Run(ctx context.Context) {
 		if g.adjust() {
 			next, wake = time.After(interval), nil
 		}
-		g.processors.keepSpare(g.Counts.Turns.Load() > 0)
+		g.processors.keepSpare(g.Counts.Slots.Load() > 0)
 		select {
 		case <-next:
 		case <-wake:
@@ -166,13 +166,13 @@ func (g *Gate) adjust() bool {
 	signed, busiest, waited := 0, 0.0, false
 	for id, a := range g.active {
 		used := a.turns.takeUse()
-		if now-a.seen.Load() > memory {
+		if now-a.seen.Load() > activeIntervals {
 			delete(g.active, id)
 			a.demand = 0
 			a.turns.resize(0)
 			continue
 		}
-		demand := float64(used.time+time.Duration(used.calls)*outsideTurn) / float64(interval)
+		demand := float64(used.time+time.Duration(used.calls)*overheadPerCall) / float64(interval)
 		a.demand += (demand - a.demand) / 4
 		busiest, waited = max(busiest, a.demand), waited || used.waited
 		if id != Anonymous {
@@ -181,17 +181,17 @@ func (g *Gate) adjust() bool {
 	}
 	var turns int64
 	if len(g.active) > 1 {
-		turns = g.nextTurns(now, waited)
+		turns = g.nextSlotLimit(now, waited)
 	}
-	g.Counts.Turns.Store(turns)
+	g.Counts.Slots.Store(turns)
 	for id, a := range g.active {
 		switch {
 		case turns == 0:
 			a.turns.resize(0)
 		case signed == 1 && id != Anonymous:
-			a.turns.resize(endless)
+			a.turns.resize(unboundedSlots)
 		case a.demand < busiest/4:
-			a.turns.resize(turns + extraTurns)
+			a.turns.resize(turns + extraSlots)
 		default:
 			a.turns.resize(turns)
 		}
@@ -199,9 +199,9 @@ func (g *Gate) adjust() bool {
 	return len(g.active) > 0
 }
 
-// nextTurns returns the number of concurrency slots per busy account for the next interval, or 0 for no limit.
-func (g *Gate) nextTurns(now int64, waited bool) int64 {
-	load, turns := g.cfg.Load(), g.Counts.Turns.Load()
+// nextSlotLimit returns the number of concurrency slots per busy account for the next interval, or 0 for no limit.
+func (g *Gate) nextSlotLimit(now int64, waited bool) int64 {
+	load, turns := g.cfg.Load(), g.Counts.Slots.Load()
 	if g.measured != now-1 {
 		load = 0 // ignore a sample that spans more than one interval
 	}
@@ -214,7 +214,7 @@ func (g *Gate) nextTurns(now int64, waited bool) int64 {
 		return 2 * int64(g.processors.count)
 	case load >= 1:
 		return max(1, min(turns-1, int64(float64(turns)/load)))
-	case turns == 0, now-g.pressed > memory:
+	case turns == 0, now-g.pressed > activeIntervals:
 		return 0
 	case waited:
 		// Grant only as many slots as capacity allows. Trying more would delay the other accounts repeatedly.

@@ -32,8 +32,8 @@ func (s *Pool[User]) Take(u User, n int64) bool {
 	return true
 }
 
-// Give frees n units that a user has taken.
-func (s *Pool[User]) Give(u User, n int64) {
+// Release frees n units that a user has taken.
+func (s *Pool[User]) Release(u User, n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.used -= n

@@ -169,11 +169,11 @@ func TestCallsThatWaitTooLongAreRefusedUntilTheCompetitionEnds(t *testing.T) {
 			c.End()
 			time.Sleep(time.Second)
 		}
-		if got, counted := flood.refused.Load(), m.Counts.RefusedCompetition.Load(); got == 0 || counted == 0 {
+		if got, counted := flood.refused.Load(), m.Counts.RefusedContention.Load(); got == 0 || counted == 0 {
 			t.Errorf("%d calls of the flood were refused and %d counted, want some", got, counted)
 		}
 		time.Sleep(7*time.Second + work)
-		if n, turns := m.working.Load(), m.Counts.Turns.Load(); n != 50 || turns != 0 {
+		if n, turns := m.working.Load(), m.Counts.Slots.Load(); n != 50 || turns != 0 {
 			t.Errorf("after B has left, the server works on %d calls with %d turns, want all 50 and no turns", n, turns)
 		}
 	})
@@ -210,9 +210,9 @@ func TestWorkBeforeACallBeginsIsRepaidOnlyWhileAccountsCompete(t *testing.T) {
 			var c throttle.Call
 			c.Begin(m.Gate, "B", throttle.Streamed)
 			start := time.Now()
-			c.Repay(time.Second)
+			c.ChargeTime(time.Second)
 			if got := time.Since(start); got != want {
-				t.Errorf("repaying a second with %d turns took %v, want %v", m.Counts.Turns.Load(), got, want)
+				t.Errorf("repaying a second with %d turns took %v, want %v", m.Counts.Slots.Load(), got, want)
 			}
 			c.End()
 			m.call("A", 20, work, 0)

@@ -21,7 +21,7 @@ func (c *Cloud) StartCluster(size int, flags ...string) []*Node {
 	for len(nodes) < size {
 		nodes = append(nodes, testutil.MustGet(first.AddNode())(c.t))
 	}
-	testutil.Must(c.t, first.AwaitCluster(harness.Cluster.Sound))
+	testutil.Must(c.t, first.AwaitCluster(harness.Cluster.Healthy))
 	return nodes
 }
 

@@ -35,16 +35,16 @@ func (n *Node) serveAudit(m peer.Method, serve func(ctx context.Context, request
 	})
 }
 
-// AskAudits implements audit.Nodes. It queries the audit logs of all other storage nodes.
-func (n *Node) AskAudits(ctx context.Context, request []byte, accept func(response []byte) error) (missing int) {
+// QueryAuditLogs implements audit.Nodes. It queries the audit logs of all other storage nodes.
+func (n *Node) QueryAuditLogs(ctx context.Context, request []byte, accept func(response []byte) error) (missing int) {
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
-	return n.askAll(ctx, methodAudit, request, accept)
+	return n.queryAll(ctx, methodAudit, request, accept)
 }
 
-// askAll calls a method of all other storage nodes. A compute-only node serves no API calls, so it must neither learn
+// queryAll calls a method of all other storage nodes. A compute-only node serves no API calls, so it must neither learn
 // the query nor add to the results.
-func (n *Node) askAll(
+func (n *Node) queryAll(
 	ctx context.Context, method peer.Method, request []byte, accept func(response []byte) error,
 ) (missing int) {
 	p := n.Peer()
@@ -54,7 +54,7 @@ func (n *Node) askAll(
 	var mu sync.Mutex
 	var calls sync.WaitGroup
 	slots := make(chan struct{}, auditCalls)
-	for _, m := range p.Roster().Storing() {
+	for _, m := range p.Roster().StorageNodes() {
 		if m.ID == n.ID() {
 			continue
 		}
@@ -89,7 +89,7 @@ func (n *Node) AuditHolders() (ids []string) {
 	if p == nil {
 		return nil
 	}
-	all := p.Roster().Storing()
+	all := p.Roster().StorageNodes()
 	self := slices.IndexFunc(all, func(m membership.NodeInfo) bool { return m.ID == n.ID() })
 	if self < 0 {
 		return nil

@@ -43,14 +43,14 @@ func (n *Node) ServeBalancerNames(resolve func(ctx context.Context, name, zone s
 }
 
 // ResolveBalancer returns the addresses of the load balancer with a DNS name, or none. Unless it has a result cached
-// within the last five seconds, it asks a storage node. For an unknown name, mayAsk must allow that. If it cannot ask,
-// it returns the last known addresses, or else an error.
+// within the last five seconds, it asks a storage node. For an unknown name, checkPreVote must allow that. If it cannot
+// ask, it returns the last known addresses, or else an error.
 func (n *Node) ResolveBalancer(ctx context.Context, name, zone string, mayAsk func() bool) ([]netip.Addr, error) {
 	key := zone + " " + name
 	return n.balancerNames.resolve(key, mayAsk, func() ([]netip.Addr, error) {
 		ctx, cancel := context.WithTimeout(ctx, nameTimeout)
 		defer cancel()
-		return balancerNameCall().Call(ctx, n.Peer().CallStoring, &key)
+		return balancerNameCall().Call(ctx, n.Peer().CallStorageNode, &key)
 	})
 }
 
@@ -62,15 +62,15 @@ type nameCache struct {
 }
 
 type cachedName struct {
-	addrs []netip.Addr
-	asked time.Time
+	addrs   []netip.Addr
+	queried time.Time
 }
 
 func (c *nameCache) resolve(name string, mayAsk func() bool, ask func() ([]netip.Addr, error)) ([]netip.Addr, error) {
 	c.mu.Lock()
 	last, known := c.names[name]
 	// lookups of made-up names must not block refreshing known ones
-	due := time.Since(last.asked) >= nameLifetime && (known || mayAsk())
+	due := time.Since(last.queried) >= nameLifetime && (known || mayAsk())
 	if due && known { // concurrent callers use the cached addresses during the refresh
 		c.names[name] = cachedName{last.addrs, time.Now()}
 	}

@@ -39,7 +39,7 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 	if !ok {
 		return p, errs.New(errs.Invalid, "", "%q is not a node action; use drain, remove or promote", c.Verb)
 	}
-	if s.store.Alone() {
+	if s.store.Standalone() {
 		return p, errs.New(errs.Conflict, "", "this server is not in a cluster")
 	}
 	var id string
@@ -103,7 +103,7 @@ func (s *Service) checkRemaining(r *membership.Roster, m membership.NodeInfo, to
 	case to == membership.Draining && m.State != membership.Draining:
 		working := 0
 		for _, u := range s.ring.Pool().Usage() {
-			if u.Device.Node != m.ID && u.Device.Takes() && u.Health != blobpool.Broken {
+			if u.Device.Node != m.ID && u.Device.AcceptsData() && u.Health != blobpool.Broken {
 				working++
 			}
 		}
@@ -185,7 +185,7 @@ func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 	if err != nil {
 		return p, controlstore.Failed("admin.cluster", err)
 	}
-	if s.store.Alone() {
+	if s.store.Standalone() {
 		before.Nodes = []membership.NodeInfo{{ID: s.node.ID(), Zone: s.node.cfg.Zone, State: membership.Active}}
 	}
 	if err := before.CheckCapacity(false); err != nil {
@@ -278,7 +278,7 @@ func RingError(err error) error {
 		kind = errs.NotFound
 	case errors.Is(err, ring.ErrInvalid), errors.Is(err, datadir.ErrForeign), errors.Is(err, datadir.ErrUnusable):
 		kind = errs.Invalid
-	case errors.Is(err, ring.ErrNoPlace), errors.Is(err, repair.ErrNotEmpty), errors.Is(err, blob.ErrLocked),
+	case errors.Is(err, ring.ErrNoWritableDevice), errors.Is(err, repair.ErrNotEmpty), errors.Is(err, blob.ErrLocked),
 		errors.Is(err, datadir.ErrDeviceMissing), errors.Is(err, datadir.ErrDeviceExists),
 		errors.Is(err, repair.ErrBelowQuorum), errors.Is(err, repair.ErrRefused):
 		kind = errs.Conflict

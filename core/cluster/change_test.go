@@ -34,7 +34,7 @@ func TestOnlyOneOfTwoSimultaneousDrainsPasses(t *testing.T) {
 		testutil.Eventually(t, "both nodes see three working devices", func() bool {
 			all := slices.Concat(a.ring.Pool().Usage(), b.ring.Pool().Usage())
 			return len(all) == 6 && !slices.ContainsFunc(all, func(u blobpool.DeviceUsage) bool {
-				return !u.Works || !u.Device.Takes()
+				return !u.Works || !u.Device.AcceptsData()
 			})
 		})
 		var drains sync.WaitGroup

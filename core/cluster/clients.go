@@ -54,9 +54,9 @@ type Clients struct {
 	// iam.VPCClient that has a VPC endpoint.
 	RunsGuest func(ctx context.Context, node string, guest *iam.VPCClient) bool
 
-	// Believes reports whether to trust the client address that a proxying node claims. guest may be nil. If Believes
-	// is nil, only a node on this machine is trusted, and only for clients on this machine.
-	Believes func(ctx context.Context, node peer.Caller, guest *iam.VPCClient) bool
+	// TrustsAddress reports whether to trust the client address that a proxying node claims. guest may be nil. If
+	// TrustsAddress is nil, only a node on this machine is trusted, and only for clients on this machine.
+	TrustsAddress func(ctx context.Context, node peer.Caller, guest *iam.VPCClient) bool
 	// A restricted node limits its proxied connections with Limit, and sends Refusal to a client that no storage node
 	// accepts.
 	Limit   func(net.Listener) net.Listener
@@ -67,15 +67,15 @@ type Clients struct {
 // is shut down. A restricted node passes its clients on instead, and cuts their connections at the shutdown.
 func (n *Node) ServeClients(e Endpoint, c Clients) error {
 	if n.computeOnly {
-		l := &passingListener{Listener: c.Limit(c.Listener), node: n.Peer(), clients: c}
-		l.life, l.stop = context.WithCancel(context.Background())
+		l := &proxyingListener{Listener: c.Limit(c.Listener), node: n.Peer(), clients: c}
+		l.lifetime, l.stop = context.WithCancel(context.Background())
 		defer l.passing.Wait()
 		defer l.stop()
 		return e.Serve(l)
 	}
 	if !c.Additional {
-		passed := &passedListener{conns: make(chan net.Conn), addr: c.Listener.Addr(), clients: c}
-		passed.life, passed.stop = context.WithCancel(context.Background())
+		passed := &proxiedListener{conns: make(chan net.Conn), addr: c.Listener.Addr(), clients: c}
+		passed.lifetime, passed.stop = context.WithCancel(context.Background())
 		n.passed.Store(c.Name, passed)
 		var serving sync.WaitGroup
 		defer serving.Wait()
@@ -88,18 +88,18 @@ func (n *Node) ServeClients(e Endpoint, c Clients) error {
 	return e.Serve(c.Listener)
 }
 
-// passingListener passes all connections to other nodes, so Accept returns only errors.
-type passingListener struct {
+// proxyingListener passes all connections to other nodes, so Accept returns only errors.
+type proxyingListener struct {
 	net.Listener
 	node    *membership.Node
 	clients Clients
 
-	life    context.Context
-	stop    context.CancelFunc
-	passing sync.WaitGroup
+	lifetime context.Context
+	stop     context.CancelFunc
+	passing  sync.WaitGroup
 }
 
-func (l *passingListener) Accept() (net.Conn, error) {
+func (l *proxyingListener) Accept() (net.Conn, error) {
 	for {
 		client, err := l.Listener.Accept()
 		if err != nil {
@@ -109,9 +109,9 @@ func (l *passingListener) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *passingListener) pass(raw net.Conn) {
+func (l *proxyingListener) pass(raw net.Conn) {
 	defer raw.Close()
-	defer context.AfterFunc(l.life, func() { _ = raw.Close() })()
+	defer context.AfterFunc(l.lifetime, func() { _ = raw.Close() })()
 	client, state := raw, tls.ConnectionState{}
 	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
 	if l.clients.TLS != nil {
@@ -145,7 +145,7 @@ func (l *passingListener) pass(raw net.Conn) {
 
 // refuse sends the refusal when the client has begun its request. Go's client takes an earlier response for a fault of
 // the connection, and does not report its status.
-func (l *passingListener) refuse(client net.Conn) {
+func (l *proxyingListener) refuse(client net.Conn) {
 	_ = client.SetDeadline(time.Now().Add(handshakeTimeout))
 	if _, err := io.ReadFull(client, make([]byte, 1)); err != nil {
 		return
@@ -156,7 +156,7 @@ func (l *passingListener) refuse(client net.Conn) {
 }
 
 // open returns a proxy stream to the first storage node that accepts the client, or nil.
-func (l *passingListener) open(client net.Addr, state *tls.ConnectionState) *peer.Conn {
+func (l *proxyingListener) open(client net.Addr, state *tls.ConnectionState) *peer.Conn {
 	request := peer.Message{}.Bytes([]byte(l.clients.Name)).Bytes([]byte(client.String())).
 		Uint(uint64(state.Version), uint64(state.CipherSuite))
 	if guest, ok := client.(*iam.VPCClient); ok {
@@ -165,7 +165,7 @@ func (l *passingListener) open(client net.Addr, state *tls.ConnectionState) *pee
 			Bytes(guest.Private.AsSlice())
 	}
 	for _, m := range l.node.Servers() {
-		call, err := l.node.Open(l.life, m.ID, methodClient, request)
+		call, err := l.node.Open(l.lifetime, m.ID, methodClient, request)
 		if err != nil {
 			continue
 		}
@@ -185,50 +185,50 @@ func (w deadlineWriter) Write(p []byte) (int, error) {
 	return w.to.Write(p)
 }
 
-// passedListener accepts the connections that other nodes pass to this node.
-type passedListener struct {
-	conns chan net.Conn
-	addr  net.Addr
-	life  context.Context
-	stop  context.CancelFunc
+// proxiedListener accepts the connections that other nodes pass to this node.
+type proxiedListener struct {
+	conns    chan net.Conn
+	addr     net.Addr
+	lifetime context.Context
+	stop     context.CancelFunc
 
 	clients Clients
 }
 
-func (l *passedListener) Accept() (net.Conn, error) {
+func (l *proxiedListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
 		return c, nil
-	case <-l.life.Done():
+	case <-l.lifetime.Done():
 		return nil, net.ErrClosed
 	}
 }
 
-func (l *passedListener) Close() error   { l.stop(); return nil }
-func (l *passedListener) Addr() net.Addr { return l.addr }
+func (l *proxiedListener) Close() error   { l.stop(); return nil }
+func (l *proxiedListener) Addr() net.Addr { return l.addr }
 
-// passedConn is a client connection that another node proxies to this one.
-type passedConn struct {
+// proxiedConn is a client connection that another node proxies to this one.
+type proxiedConn struct {
 	peer.Stream
 	client net.Addr
 	tls    *tls.ConnectionState
 	closed context.CancelFunc
 }
 
-func (c *passedConn) RemoteAddr() net.Addr { return c.client }
+func (c *proxiedConn) RemoteAddr() net.Addr { return c.client }
 
 // ClientTLS returns the client's version of TLS and cipher suite; nil without TLS.
-func (c *passedConn) ClientTLS() *tls.ConnectionState { return c.tls }
+func (c *proxiedConn) ClientTLS() *tls.ConnectionState { return c.tls }
 
-func (c *passedConn) Close() error {
+func (c *proxiedConn) Close() error {
 	defer c.closed()
 	return c.Stream.Close()
 }
 
-// standInAddress returns the source address to use when a proxying node's claim about a client's address is not
+// placeholderAddress returns the source address to use when a proxying node's claim about a client's address is not
 // trusted. It is in 240.0.0.0/5, which is reserved. The node's own address would make outside clients appear to be on
 // the operator's network.
-func standInAddress(node string) netip.Addr {
+func placeholderAddress(node string) netip.Addr {
 	sum := sha256.Sum256([]byte(node))
 	return netip.AddrFrom4([4]byte{240 | sum[0]&7, sum[1], sum[2], sum[3]})
 }
@@ -239,7 +239,7 @@ func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([
 	d := peer.Decoder{Rest: request}
 	found, ok := n.passed.Load(string(d.Bytes()))
 	client, err := netip.ParseAddrPort(string(d.Bytes()))
-	conn := &passedConn{Stream: c.Stream(), client: net.TCPAddrFromAddrPort(client)}
+	conn := &proxiedConn{Stream: c.Stream(), client: net.TCPAddrFromAddrPort(client)}
 	if version, suite := d.Uint(), d.Uint(); version != 0 {
 		conn.tls = &tls.ConnectionState{Version: uint16(version), CipherSuite: uint16(suite)}
 	}
@@ -255,17 +255,17 @@ func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([
 	if err = errors.Join(err, d.Err); err != nil {
 		return nil, err
 	}
-	if !ok || found.(*passedListener).life.Err() != nil {
+	if !ok || found.(*proxiedListener).lifetime.Err() != nil {
 		return nil, errors.New("this node does not serve that endpoint now")
 	}
-	if runs := found.(*passedListener).clients.RunsGuest; guest != nil && guest.Endpoint != "" &&
+	if runs := found.(*proxiedListener).clients.RunsGuest; guest != nil && guest.Endpoint != "" &&
 		(runs == nil || !runs(ctx, c.NodeID(), guest)) {
 		return nil, errors.New("the calling node does not run that guest")
 	}
-	from, believes := c.Caller(), found.(*passedListener).clients.Believes
+	from, believes := c.Caller(), found.(*proxiedListener).clients.TrustsAddress
 	if local := from.Address.IsLoopback() && client.Addr().IsLoopback(); !local &&
 		(believes == nil || !believes(ctx, from, guest)) {
-		standIn := net.TCPAddrFromAddrPort(netip.AddrPortFrom(standInAddress(from.ID), client.Port()))
+		standIn := net.TCPAddrFromAddrPort(netip.AddrPortFrom(placeholderAddress(from.ID), client.Port()))
 		conn.client = standIn
 		if guest != nil {
 			guest.TCPAddr, conn.client = standIn, guest
@@ -280,9 +280,9 @@ func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([
 	ctx, conn.closed = context.WithCancel(ctx)
 	defer conn.Close()
 	select {
-	case found.(*passedListener).conns <- conn:
+	case found.(*proxiedListener).conns <- conn:
 		<-ctx.Done()
-	case <-found.(*passedListener).life.Done():
+	case <-found.(*proxiedListener).lifetime.Done():
 	}
 	return nil, net.ErrClosed
 }

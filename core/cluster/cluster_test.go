@@ -66,7 +66,7 @@ type idleRepairer struct {
 
 func (r *idleRepairer) Counters() *repair.Counters { return &r.counters }
 func (r *idleRepairer) Status() repair.Status      { return repair.Status{Last: r.last.Load()} }
-func (*idleRepairer) NoteBusyNode()                {}
+func (*idleRepairer) RecordBusyNode()              {}
 func (*idleRepairer) Wake()                        {}
 
 // namedAgent responds to a request for a screenshot with the name of its node and of the instance.

@@ -55,7 +55,7 @@ func (s *Service) coordinate(ctx context.Context) {
 			return err
 		})
 	})
-	jobs.Go(func() { run("cluster-reports", pollInterval, s.followRepair()) })
+	jobs.Go(func() { run("cluster-reports", pollInterval, s.pollRepair()) })
 	if peer.Sleep(ctx, firstComparison) {
 		run("cluster-compare", comparisonInterval, func(ctx context.Context) error {
 			_, err := s.CompareReplicas(ctx)
@@ -83,7 +83,7 @@ func (s *Service) applyRoster(ctx context.Context) error {
 	}
 	for _, m := range r.Nodes {
 		if !m.ComputeOnly && (m.State == membership.Draining || m.State == membership.Removed) {
-			err = errors.Join(err, s.followInRing(ctx, m))
+			err = errors.Join(err, s.updateRingForNode(ctx, m))
 		}
 		if m.State == membership.Removed {
 			err = errors.Join(err, s.cfg.RevokeBlobLeases(ctx, m.ID), s.hosts.RemoveHost(ctx, m.ID))
@@ -94,9 +94,9 @@ func (s *Service) applyRoster(ctx context.Context) error {
 	return err
 }
 
-// followInRing drains or removes the devices of a node, unless the state of the node has changed meanwhile. This is
-// needed only if a node running cluster version 1 changed the roster, or if a device was added or activated since.
-func (s *Service) followInRing(ctx context.Context, m membership.NodeInfo) error {
+// updateRingForNode drains or removes the devices of a node, unless the state of the node has changed meanwhile. This
+// is needed only if a node running cluster version 1 changed the roster, or if a device was added or activated since.
+func (s *Service) updateRingForNode(ctx context.Context, m membership.NodeInfo) error {
 	if !slices.ContainsFunc(s.ring.Ring().All(), func(d ring.Device) bool { return d.Node == m.ID }) {
 		return nil
 	}
@@ -129,9 +129,9 @@ type replicaMonitor struct {
 // poll asks the nodes for their reports once. It reports whether the counts of the replicator's last pass are still
 // valid.
 func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (current bool) {
-	now := m.reports(ctx, roster.Storing())
+	now := m.reports(ctx, roster.StorageNodes())
 	// While a node with devices is unreachable, repairs fail all the time, and another pass cannot change that.
-	allReported := !slices.ContainsFunc(roster.Storing(), func(n membership.NodeInfo) bool {
+	allReported := !slices.ContainsFunc(roster.StorageNodes(), func(n membership.NodeInfo) bool {
 		_, reported := now[n.ID]
 		return !reported && m.hasDevices(n.ID)
 	})
@@ -153,8 +153,8 @@ func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (c
 	return sameNodes && noErrors
 }
 
-// storing returns the ids of the storage nodes that responded at the start of the last pass.
-func (m *replicaMonitor) storing() (ids []string) {
+// respondingStorageNodes returns the ids of the storage nodes that responded at the start of the last pass.
+func (m *replicaMonitor) respondingStorageNodes() (ids []string) {
 	for id := range m.observed {
 		if _, computeOnly := m.computeOnly[id]; !computeOnly {
 			ids = append(ids, id)

@@ -72,7 +72,7 @@ func TestCountsOfReplicasEndWithTheFailureOfANodeThatTheyInclude(t *testing.T) {
 		return all
 	}
 	m.poll(t.Context(), roster)
-	reports := map[string]report{"a": {counts: counts{Ring: 7, Counted: m.storing()}}, "b": {}}
+	reports := map[string]report{"a": {counts: counts{Ring: 7, Counted: m.respondingStorageNodes()}}, "b": {}}
 	if n := pendingIn(reports, 7); n != 0 {
 		t.Errorf("while all nodes with the store respond, %d replicas are pending, want 0", n)
 	}

@@ -52,5 +52,5 @@ func (n *Node) ServeFlowLogs(local flowlog.Deliver, serves Serves) {
 func (n *Node) passFlowLog(ctx context.Context, f *flowlog.File) (stored bool, _ error) {
 	request := logFile{*f, peer.Payload{Data: f.Body}}
 	request.File.Body = nil
-	return logCall().Call(ctx, n.Peer().CallStoringBulk, &request)
+	return logCall().Call(ctx, n.Peer().CallStorageNodeBulk, &request)
 }

@@ -30,11 +30,11 @@ func (s *Service) serveStatus(ctx context.Context, from peer.Caller, _ *struct{}
 	return c, err
 }
 
-// askStatus returns the status of the first node that has a majority, or else of any node that responds.
-func (s *Service) askStatus(ctx context.Context) (c Status, err error) {
+// fetchStatus returns the status of the first node that has a majority, or else of any node that responds.
+func (s *Service) fetchStatus(ctx context.Context) (c Status, err error) {
 	n := s.node.Peer()
 	err = errs.New(errs.Unavailable, "", "this node is compute-only, and no storage node responds to it")
-	for _, m := range n.Roster().Storing() {
+	for _, m := range n.Roster().StorageNodes() {
 		if theirs, failed := statusCall().Call(ctx, n.To(m.ID), &struct{}{}); failed == nil {
 			if c, err = theirs, nil; c.Problem == "" {
 				break

@@ -12,11 +12,11 @@ import (
 // ErrNotInitialized means that an empty data directory may belong to a node which has lost its disk.
 var ErrNotInitialized = errors.New("the data directory is empty")
 
-// checkFounding decides whether an empty data directory may bootstrap a new region. A cluster node that has lost its
+// checkBootstrap decides whether an empty data directory may bootstrap a new region. A cluster node that has lost its
 // directory must not start a second, empty region with the first one's address and keys. The override is a marker in
 // the directory, written by "aureole cluster init". It cannot be a setting, because settings survive the loss of the
 // directory.
-func (n *Node) checkFounding(ctx context.Context) error {
+func (n *Node) checkBootstrap(ctx context.Context) error {
 	dir, sign := n.cfg.Dir, "this server is configured as a cluster node"
 	if dir.Used() || dir.Initialized() {
 		return nil
@@ -37,9 +37,9 @@ func (n *Node) hasNodeSettings() bool {
 	return n.cfg.Address != "" || n.cfg.Name != "" || n.cfg.Zone != ""
 }
 
-// mayFoundAgain reports whether this node could bootstrap a new region if it restarted with the same settings and an
+// mayBootstrap reports whether this node could bootstrap a new region if it restarted with the same settings and an
 // empty data directory.
-func (n *Node) mayFoundAgain() bool {
+func (n *Node) mayBootstrap() bool {
 	return !n.hasNodeSettings() && n.cfg.Token == "" && !n.cfg.ComputeOnly
 }
 

@@ -13,7 +13,7 @@ import (
 // called after Resume.
 func (n *Node) HostAPI() *hostapi.Client {
 	p := n.Peer()
-	return &hostapi.Client{Host: n.ID(), Store: n.store.KV, Call: p.CallStoring, Bulk: p.CallStoringBulk}
+	return &hostapi.Client{Host: n.ID(), Store: n.store.KV, Call: p.CallStorageNode, Bulk: p.CallStorageNodeBulk}
 }
 
 // CertificateRequest is a request for a TLS certificate for the API endpoint.
@@ -37,7 +37,7 @@ func (n *Node) ServeCertificates(issue func(from netip.Addr, r *CertificateReque
 		certificateCall().Serve(p.Node, func(
 			_ context.Context, from peer.Caller, r *CertificateRequest,
 		) (Certificate, error) {
-			for _, m := range p.Roster().Storing() {
+			for _, m := range p.Roster().StorageNodes() {
 				if a, _ := netip.ParseAddrPort(m.Address); a.Addr() == from.Address {
 					from.Address = netip.Addr{}
 				}
@@ -49,5 +49,5 @@ func (n *Node) ServeCertificates(issue func(from netip.Addr, r *CertificateReque
 
 // RequestCertificate asks a storage node for a certificate.
 func (n *Node) RequestCertificate(ctx context.Context, r *CertificateRequest) (Certificate, error) {
-	return certificateCall().Call(ctx, n.Peer().CallStoringBulk, r)
+	return certificateCall().Call(ctx, n.Peer().CallStorageNodeBulk, r)
 }

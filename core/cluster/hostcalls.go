@@ -50,7 +50,7 @@ func (h HostCalls) toAgent(
 	}
 }
 
-func (h HostCalls) alone() bool            { return h.Node.store.KV.Alone() }
+func (h HostCalls) alone() bool            { return h.Node.store.KV.Standalone() }
 func (h HostCalls) isLocal(id string) bool { return h.alone() || id == h.Node.ID() }
 
 // Open starts a call of this host's agent to the agent of another host.

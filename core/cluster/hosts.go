@@ -13,7 +13,7 @@ import (
 
 // RemoveFormerHosts removes the other hosts of the cluster from which a single server was restored or recovered.
 func (s *Service) RemoveFormerHosts(ctx context.Context) error {
-	if !s.store.Alone() {
+	if !s.store.Standalone() {
 		return nil
 	}
 	hosts, err := s.hosts.Hosts(ctx)

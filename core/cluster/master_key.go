@@ -50,7 +50,7 @@ func (n *Node) openKeyring(store *datadir.Store) (err error) {
 // Secrets returns the client by which a restricted (compute-only) node gets the secrets of its instances.
 func (n *Node) Secrets() hostsecrets.Client {
 	return hostsecrets.Client{Call: func(ctx context.Context, m peer.Method, request []byte) ([]byte, error) {
-		return n.Peer().CallStoring(ctx, m, request)
+		return n.Peer().CallStorageNode(ctx, m, request)
 	}}
 }
 

@@ -64,7 +64,7 @@ func (n *Node) ShareSpools(store *membership.Store, local *spool.Store) (run fun
 // Forward implements spool.Peers.
 func (s *spoolPeers) Forward(ctx context.Context, shard kv.Shard, r *spool.Request) (*spool.Response, error) {
 	p := s.node.Peer()
-	if p == nil || s.store.Alone() {
+	if p == nil || s.store.Standalone() {
 		return nil, nil
 	}
 	worker, err := s.store.WorkerOf(ctx, shard)
@@ -94,7 +94,7 @@ func (s *spoolPeers) Wake(arns []string) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, other := range p.Roster().Storing() {
+	for _, other := range p.Roster().StorageNodes() {
 		if other.ID == p.ID() || len(s.wakes[other.ID]) > maxWakes {
 			continue
 		}

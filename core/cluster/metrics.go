@@ -102,7 +102,7 @@ func dropForeign(ctx context.Context, node string, r *metric.Report, serves Serv
 func (n *Node) passMetrics(ctx context.Context, _ string, r *metric.Report) error {
 	request, err := json.Marshal(r)
 	if err == nil {
-		_, err = n.Peer().CallStoring(ctx, methodMetrics, request)
+		_, err = n.Peer().CallStorageNode(ctx, methodMetrics, request)
 	}
 	return err
 }

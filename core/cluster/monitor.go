@@ -46,8 +46,9 @@ func (m *Monitor) Survey(ctx context.Context) health.Verdict {
 	return health.Assess(o)
 }
 
-// briefly is how long Explain waits for checks that do not affect readiness. Probes often have a timeout of a second.
-const briefly = 150 * time.Millisecond
+// probeTimeout is how long Explain waits for checks that do not affect readiness. Probes often have a timeout of a
+// second.
+const probeTimeout = 150 * time.Millisecond
 
 // Explain returns the reasons why the server is not ready, if any. limits lists the problems that do not affect
 // readiness, including those that other nodes report in time.
@@ -56,14 +57,15 @@ func (m *Monitor) Explain(ctx context.Context) (reasons, limits []string) {
 	if reasons, limits = health.Assess(o).Messages(); len(reasons) > 0 || m.service.Load() == nil {
 		return reasons, limits
 	}
-	ctx, cancel := context.WithTimeout(ctx, briefly)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var reading sync.WaitGroup
 	reading.Go(func() { o.Records = m.readRecords(ctx, o.Process) })
 	if o.Roster != nil {
-		reports, _ := Within(ctx, &m.overdue.reports, 2*briefly, func(ctx context.Context) (map[string]report, error) {
-			return m.service.Load().reports(ctx, askable(o.Roster), repairOrder{}), nil
-		})
+		reports, _ := Within(ctx, &m.overdue.reports, 2*probeTimeout,
+			func(ctx context.Context) (map[string]report, error) {
+				return m.service.Load().reports(ctx, nodesToQuery(o.Roster), repairOrder{}), nil
+			})
 		for id, r := range reports {
 			o.Reports[id] = r.Report
 		}
@@ -124,15 +126,15 @@ func (m *Monitor) examine(ctx context.Context, survey bool) (o health.Observatio
 	o.Self = n.ID()
 	var asking sync.WaitGroup
 	// A node that is downloading the metadata store again knows the roster, but has no Raft engine yet.
-	if p := n.Peer(); p != nil && (s == nil || !s.store.Alone()) {
+	if p := n.Peer(); p != nil && (s == nil || !s.store.Standalone()) {
 		o.Roster, o.Removed = p.Roster(), p.Removed()
-		if o.HostsUnasked = o.Roster.Large(); o.HostsUnasked && !survey {
+		if o.HostsNotQueried = o.Roster.Large(); o.HostsNotQueried && !survey {
 			o.Roster = o.Roster.Excerpt(func(id string) bool { return id == o.Self })
 		}
 		if e := n.store.KV.Engine(); survey && e != nil {
 			asking.Go(func() { o.Shards = e.Survey(ctx) })
 			if s != nil {
-				asking.Go(func() { reports = s.reports(ctx, askable(o.Roster), repairOrder{}) })
+				asking.Go(func() { reports = s.reports(ctx, nodesToQuery(o.Roster), repairOrder{}) })
 			}
 		}
 	}

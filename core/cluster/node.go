@@ -35,8 +35,8 @@ import (
 // defaultPort is the port for other nodes, unless the configuration has an address.
 const defaultPort = "9002"
 
-// maxTokenLife is how long a token may be valid.
-const maxTokenLife = 7 * 24 * time.Hour
+// maxTokenTTL is how long a token may be valid.
+const maxTokenTTL = 7 * 24 * time.Hour
 
 // NodeConfig describes this server as a node.
 type NodeConfig struct {
@@ -74,7 +74,7 @@ type Node struct {
 	cfg         NodeConfig
 	joined      bool // another server founded the cluster
 	computeOnly bool
-	passed      sync.Map            // name of an endpoint -> *passedListener
+	passed      sync.Map            // name of an endpoint -> *proxiedListener
 	identity    membership.Identity // read when the node begins to listen
 	store       *datadir.Store
 	keyring     *masterkey.Keyring
@@ -109,7 +109,7 @@ func Join(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	case cfg.Token != "":
 		n.joined, err = true, n.requestAdmission(ctx)
 	default:
-		err = n.checkFounding(ctx)
+		err = n.checkBootstrap(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, n.CloseListener())
@@ -286,7 +286,7 @@ func (n *Node) Peer() *membership.Node { return n.peer.Load() }
 
 // Check returns an error if the node cannot read all shards of its cluster now.
 func (n *Node) Check(ctx context.Context) error {
-	if n.store.KV.Alone() {
+	if n.store.KV.Standalone() {
 		return nil
 	}
 	return n.Peer().Check(ctx)
@@ -306,7 +306,7 @@ func (n *Node) Invite(ctx context.Context, in Invitation) (_ Invitation, err err
 	if n.computeOnly {
 		return in, n.RequireStore("make tokens")
 	}
-	if in.Valid <= 0 || in.Valid > maxTokenLife {
+	if in.Valid <= 0 || in.Valid > maxTokenTTL {
 		return in, errs.New(errs.Invalid, "", "a token's lifetime must be more than 0 and at most 168h")
 	}
 	if err := CheckAddress(in.Address); err != nil {
@@ -382,7 +382,7 @@ func (n *Node) connect() (*membership.Node, error) {
 		Peers: n.cfg.Peers, Disk: n.store, Damaged: func() { close(n.damaged) },
 		ProtectedRows: []string{iam.RowPrefix, kms.RowPrefix, delivery.RowPrefix},
 		Shares:        n.cfg.Shares, HeartbeatRows: records.LeasePrefix, NewGuard: n.cfg.NewGuard,
-		Founded: func() error {
+		OnBootstrap: func() error {
 			n.markOriginal()
 			defer n.store.ReplicateIdentity() // the other data directories must not start as a single server
 			return dir.SetMembership(&datadir.Membership{Address: n.address})

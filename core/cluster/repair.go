@@ -26,7 +26,7 @@ type repairOrder struct {
 
 func (s *Service) follow(o repairOrder) {
 	if o.Busy {
-		s.repairer.NoteBusyNode()
+		s.repairer.RecordBusyNode()
 	}
 	if o.Round != 0 && o.Round != s.round.Load() {
 		s.repairer.Wake() // first, so that no report has the new round and the result of an older pass
@@ -64,7 +64,7 @@ func sumPasses(reports map[string]report, rg *ring.Ring, use func(report) bool) 
 // happens when nodes briefly disagree about which devices work.
 func (m *replicaMonitor) coverAll(rg *ring.Ring) {
 	_, covered := sumPasses(m.latest, rg, func(report) bool { return true })
-	running := slices.ContainsFunc(m.storing(), func(id string) bool {
+	running := slices.ContainsFunc(m.respondingStorageNodes(), func(id string) bool {
 		r := m.latest[id].Repair
 		return r.Due || r.Progress.BlobsLeft > 0
 	})
@@ -74,8 +74,8 @@ func (m *replicaMonitor) coverAll(rg *ring.Ring) {
 	}
 }
 
-// followRepair returns the coordinator's job that polls the nodes.
-func (s *Service) followRepair() func(context.Context) error {
+// pollRepair returns the coordinator's job that polls the nodes.
+func (s *Service) pollRepair() func(context.Context) error {
 	var order repairOrder
 	m := replicaMonitor{
 		self: s.node.ID(), woken: time.Now(), wake: func() { order.Round = rand.Int64() | 1 },
@@ -101,7 +101,7 @@ func (s *Service) followRepair() func(context.Context) error {
 			m.coverAll(rg)
 			var counted *counts
 			if current && complete {
-				counted = new(countsOf(sum, m.storing()))
+				counted = new(countsOf(sum, m.respondingStorageNodes()))
 			}
 			s.counted.Store(counted)
 			if sum, ok := sumPasses(m.latest, rg, func(report) bool { return true }); ok && sum.Clean() {
@@ -147,8 +147,8 @@ type Redundancy struct {
 // missing or misplaced, or -1 if they are not counted yet for this ring version.
 func (s *Service) Redundancy(ctx context.Context, rg *ring.Ring) (r Redundancy, pending int64) {
 	reports := map[string]report{s.node.ID(): s.report()}
-	if !s.store.Alone() {
-		reports = s.reports(ctx, s.node.Peer().Roster().Storing(), repairOrder{})
+	if !s.store.Standalone() {
+		reports = s.reports(ctx, s.node.Peer().Roster().StorageNodes(), repairOrder{})
 	}
 	return s.redundancyIn(reports, rg), pendingIn(reports, rg.Version())
 }

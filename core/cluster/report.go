@@ -36,7 +36,7 @@ func (s *Service) report() report {
 	r := report{
 		Version: s.cfg.Version, Started: s.started.UnixNano(), RepairErrors: c.Deferred.Load() + c.Errors.Load(),
 	}
-	r.Full, r.DamagedFiles, r.MayFoundAgain = s.store.Full(), len(s.store.Damaged()), s.node.mayFoundAgain()
+	r.Full, r.DamagedFiles, r.MayBootstrap = s.store.Full(), len(s.store.Damaged()), s.node.mayBootstrap()
 	r.DifferingShards, r.LostBodies, r.Unrepairable = s.differingShards.Load(), s.lostBodies.Load(), c.Lost.Load()
 	r.Clock.Wall = time.Now().UTC()
 	if s.store.Clock() != nil {
@@ -64,7 +64,9 @@ func (s *Service) report() report {
 	}
 	if s.node.ComputeOnly() {
 		n := s.node.Peer()
-		r.CutOff = slices.ContainsFunc(n.Roster().Storing(), func(m membership.NodeInfo) bool { return !n.Up(m.ID) })
+		r.CutOff = slices.ContainsFunc(n.Roster().StorageNodes(), func(m membership.NodeInfo) bool {
+			return !n.Up(m.ID)
+		})
 	}
 	r.Round, r.Repair = s.round.Load(), s.repairer.Status()
 	if r.Repair.Last != nil {
@@ -72,7 +74,7 @@ func (s *Service) report() report {
 	}
 	switch e, counted := s.store.Engine(), s.counted.Load(); {
 	case r.Repair.Due:
-	case s.store.Alone() && r.Repair.Last != nil:
+	case s.store.Standalone() && r.Repair.Last != nil:
 		r.counts = countsOf(*r.Repair.Last, nil)
 	case e != nil && e.Leads(kv.Control) && counted != nil:
 		r.counts = *counted
@@ -80,11 +82,11 @@ func (s *Service) report() report {
 	return r
 }
 
-// NoteAuditDelivery records the result of this node's last audit log delivery, for its health report.
-func (s *Service) NoteAuditDelivery(err error) { s.auditDelivery.Store(&err) }
+// RecordAuditDelivery records the result of this node's last audit log delivery, for its health report.
+func (s *Service) RecordAuditDelivery(err error) { s.auditDelivery.Store(&err) }
 
-// askable returns the nodes to query for reports. In a large cluster, restricted (compute-only) nodes are skipped.
-func askable(r *membership.Roster) []membership.NodeInfo {
+// nodesToQuery returns the nodes to query for reports. In a large cluster, restricted (compute-only) nodes are skipped.
+func nodesToQuery(r *membership.Roster) []membership.NodeInfo {
 	small := !r.Large()
 	return r.Excerpt(func(string) bool { return small }).Current()
 }
@@ -130,7 +132,7 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo, orde
 				mu.Unlock()
 			}
 			if m.ComputeOnly && !s.node.ComputeOnly() && (r.Started == 0 || r.CutOff) {
-				_ = n.TellServers(ctx, m.ID) // retried with the next report
+				_ = n.AnnounceStorageNodes(ctx, m.ID) // retried with the next report
 			}
 		})
 	}

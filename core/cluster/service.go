@@ -33,7 +33,7 @@ type Hosts interface {
 type Repairer interface {
 	Counters() *repair.Counters
 	Status() repair.Status
-	NoteBusyNode()
+	RecordBusyNode()
 	Wake()
 }
 

@@ -15,7 +15,7 @@ func (s *Service) Status(ctx context.Context) (Status, error) { return s.status(
 
 // status is Status, with or without the problems that name resources of tenants.
 func (s *Service) status(ctx context.Context, withTenants bool) (c Status, err error) {
-	if !s.store.Alone() {
+	if !s.store.Standalone() {
 		s.node.Peer().Refresh()
 	}
 	o, reports := s.cfg.Monitor.observe(ctx, true)
@@ -50,7 +50,7 @@ func (s *Service) status(ctx context.Context, withTenants bool) (c Status, err e
 		c.Nodes = append(c.Nodes, describeNode(m, &o, v.Nodes[m.ID], reports[m.ID].Version))
 	}
 	if s.node.ComputeOnly() {
-		return s.forwardStatus(ctx, c, o.HostsUnasked), nil
+		return s.forwardStatus(ctx, c, o.HostsNotQueried), nil
 	}
 	return c, nil
 }
@@ -58,7 +58,7 @@ func (s *Service) status(ctx context.Context, withTenants bool) (c Status, err e
 // forwardStatus returns the status of a storage node, plus this compute-only node's problems. If no such node responds,
 // it returns own. unasked indicates that the other node has no report of this node.
 func (s *Service) forwardStatus(ctx context.Context, own Status, unasked bool) Status {
-	c, err := s.askStatus(ctx)
+	c, err := s.fetchStatus(ctx)
 	if err != nil {
 		if own.Problem == "" {
 			own.Problem = err.Error()

@@ -19,15 +19,15 @@ func (n *Node) Name() string {
 	return ""
 }
 
-// ServeTraces registers serve as the handler for AskTraces requests.
+// ServeTraces registers serve as the handler for QueryTraces requests.
 func (n *Node) ServeTraces(serve func(ctx context.Context, request []byte) ([]byte, error)) {
 	n.serveAudit(methodTrace, serve)
 }
 
-// AskTraces asks the other nodes for their latest requests, and calls accept with one response at a time. It returns
+// QueryTraces asks the other nodes for their latest requests, and calls accept with one response at a time. It returns
 // how many nodes have not responded.
-func (n *Node) AskTraces(ctx context.Context, request []byte, accept func(response []byte) error) (missing int) {
+func (n *Node) QueryTraces(ctx context.Context, request []byte, accept func(response []byte) error) (missing int) {
 	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
 	defer cancel()
-	return n.askAll(ctx, methodTrace, request, accept)
+	return n.queryAll(ctx, methodTrace, request, accept)
 }

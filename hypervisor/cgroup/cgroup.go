@@ -203,8 +203,8 @@ func (t *Tree) Add(ctx context.Context, account string, pid int) error {
 	})
 }
 
-// Tidy removes the groups without processes, unless a group is about to get one.
-func (t *Tree) Tidy() {
+// RemoveEmpty removes the groups without processes, unless a group is about to get one.
+func (t *Tree) RemoveEmpty() {
 	if t == nil || t.hierarchies == nil || !t.mu.TryLock() {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 // Access flags of Landlock's first version (Linux 5.13). The seccomp filter blocks the operations that only later
 // versions can restrict.
 const (
-	allRights  = unix.LANDLOCK_ACCESS_FS_MAKE_SYM<<1 - 1
+	allAccess  = unix.LANDLOCK_ACCESS_FS_MAKE_SYM<<1 - 1
 	mayRead    = unix.LANDLOCK_ACCESS_FS_READ_FILE
 	mayWrite   = mayRead | unix.LANDLOCK_ACCESS_FS_WRITE_FILE
 	mayExecute = mayRead | unix.LANDLOCK_ACCESS_FS_EXECUTE
@@ -35,7 +35,7 @@ func startupPaths(program string) map[string]uint64 {
 
 // restrictFiles lets the calling thread open only the files of the policy and what its program needs in order to start.
 func restrictFiles(p policy) error {
-	attr := unix.LandlockRulesetAttr{Handled_access_fs: allRights}
+	attr := unix.LandlockRulesetAttr{Handled_access_fs: allAccess}
 	ruleset, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET,
 		uintptr(unsafe.Pointer(&attr)), unsafe.Sizeof(attr.Handled_access_fs), 0)
 	if errno != 0 {

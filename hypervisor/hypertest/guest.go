@@ -120,9 +120,9 @@ func (s *Suite) devices(m *testVM, c *consoleReader) {
 	}
 }
 
-// testUnwilling tests a guest that ignores requests: the driver must turn it off after the grace period. Then the
-// emulator is killed.
-func (s *Suite) testUnwilling(t *testing.T) {
+// testUnresponsiveGuest tests a guest that ignores requests: the driver must turn it off after the grace period. Then
+// the emulator is killed.
+func (s *Suite) testUnresponsiveGuest(t *testing.T) {
 	t.Parallel()
 	m := s.start(t)
 	name := m.spec.Name

@@ -56,7 +56,7 @@ func (s *Suite) Run(t *testing.T) {
 	}
 	if s.Guests {
 		t.Run("Guest", s.testGuest)
-		t.Run("Unwilling", s.testUnwilling)
+		t.Run("Unwilling", s.testUnresponsiveGuest)
 	}
 }
 

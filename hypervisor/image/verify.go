@@ -13,7 +13,7 @@ import (
 	"slices"
 )
 
-var errCutOff = fmt.Errorf("%w: the image is damaged or truncated", ErrFormat)
+var errTruncated = fmt.Errorf("%w: the image is damaged or truncated", ErrFormat)
 
 // Verify is like Inspect, and also refuses a truncated image. qemu 7.2 reads data beyond the end of a file as zeros,
 // and converts such an image without an error.
@@ -32,13 +32,13 @@ func verify(ctx context.Context, path string, info Info) error {
 	if err := refuseReferences(ctx, path, info.Format); err != nil {
 		return err
 	}
-	return blameImage(verifyComplete(ctx, path, info))
+	return asFormatError(verifyComplete(ctx, path, info))
 }
 
-// blameImage turns the error of a qemu-img that could not read an image into an ErrFormat.
-func blameImage(err error) error {
+// asFormatError turns the error of a qemu-img that could not read an image into an ErrFormat.
+func asFormatError(err error) error {
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 1 {
-		return fmt.Errorf("%w (%s)", errCutOff, err.Error())
+		return fmt.Errorf("%w (%s)", errTruncated, err.Error())
 	}
 	return err
 }
@@ -56,7 +56,7 @@ func refuseReferences(ctx context.Context, path string, format Format) error {
 	// Pass the plain file: qemu-img info opens no backing file, and would not report one for a name from standalone,
 	// which disables it.
 	if err := t.qemuImg(ctx, "info", "--output=json", "-f", string(format), self); err != nil {
-		return blameImage(err)
+		return asFormatError(err)
 	}
 	var info struct {
 		Backing  string `json:"backing-filename"`
@@ -125,7 +125,7 @@ func verifyComplete(ctx context.Context, path string, info Info) error {
 	case err != nil:
 		return err
 	case end > size:
-		return errCutOff
+		return errTruncated
 	case compressed && info.Format == VMDK: // reading the whole image verifies its checksums
 		t, discard := newTool(""), fmt.Sprint("driver=null-co,size=", info.VirtualSize)
 		return t.qemuImg(ctx, "convert", "-n", "--target-is-zero", "--target-image-opts", t.standalone(path, VMDK),
@@ -138,7 +138,7 @@ func verifyComplete(ctx context.Context, path string, info Info) error {
 func verifyFooter(r io.ReaderAt, size int64) error {
 	foot, err := readUpTo(r, size-512, 9, size)
 	if err == nil && !bytes.Contains(foot, []byte("conectix")) {
-		return errCutOff
+		return errTruncated
 	}
 	return err
 }
@@ -151,7 +151,7 @@ func verifyTables(r io.ReaderAt, size uint64) error {
 	be, left := binary.BigEndian, size // tables do not overlap, so together they cannot exceed the file size
 	read := func(offset, n uint64) ([]byte, error) {
 		if n > left || offset > size-n {
-			return nil, errCutOff
+			return nil, errTruncated
 		}
 		left -= n
 		return readUpTo(r, int64(offset), int64(n), int64(size))
@@ -181,7 +181,7 @@ func verifyTables(r io.ReaderAt, size uint64) error {
 			e, shift := be.Uint64(entry), 62-(clusterBits-8)
 			offset, moreSectors := e&(1<<shift-1), e&(compressed-1)>>shift
 			if e&compressed != 0 && max(offset, offset&^511+512*moreSectors) >= size {
-				return errCutOff
+				return errTruncated
 			}
 		}
 	}

@@ -95,10 +95,10 @@ func (d *Driver) unfreeze(dom lv.Domain, layers ...string) error {
 	return apparmor.OfLibvirt.Unfreeze(formatUUID(dom.UUID), layers...)
 }
 
-// awaitTurn waits until no other disk of a VM is being merged, and returns a function that releases this per-VM merge
+// lockMerge waits until no other disk of a VM is being merged, and returns a function that releases this per-VM merge
 // lock. At the end of a merge the daemon denies writes to all of the VM's backing files again, which would fail the
 // other merge.
-func (d *Driver) awaitTurn(ctx context.Context, name string) (end func(), err error) {
+func (d *Driver) lockMerge(ctx context.Context, name string) (end func(), err error) {
 	for d.host.appArmor {
 		mine := make(chan struct{})
 		other, taken := d.merging.LoadOrStore(name, mine)

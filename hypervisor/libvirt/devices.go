@@ -159,7 +159,7 @@ func (d *Driver) DetachDisk(ctx context.Context, name, serial string) error {
 	err := d.onDisk(ctx, "detach disk from", name, serial,
 		func(l *lv.Libvirt, dom lv.Domain, v views, target string) error {
 			if disk := findDisk(v.next, serial); disk != nil {
-				d.takeBackShareable(v.next, *disk) // the emulator keeps the open file until the guest has released it
+				d.revokeShareable(v.next, *disk) // the emulator keeps the open file until the guest has released it
 			}
 			if findDisk(v.now, serial) == nil {
 				return nil
@@ -219,7 +219,7 @@ func (d *Driver) detach(ctx context.Context, op, name string, find func(views) (
 			}
 			// A guest that is still booting ignores the request, so repeat it. The emulator refuses a second request
 			// while the first is pending, which does no harm.
-			if now != "" && time.Since(asked) > askAgain {
+			if now != "" && time.Since(asked) > powerButtonInterval {
 				asked = time.Now()
 				err := l.DomainDetachDeviceFlags(dom, now, uint32(lv.DomainDeviceModifyLive))
 				if err != nil && !isCode(err, lv.ErrOperationFailed, lv.ErrInternalError, lv.ErrDeviceMissing) {

@@ -231,7 +231,7 @@ func (d *Driver) Define(ctx context.Context, s *hypervisor.Spec) error {
 	}
 	x, err := d.domainXML(s)
 	if err == nil && s.MemoryFile != "" {
-		x.QEMUCommandline, err = commandLine(memoryArguments(s, "on")...), d.giveMemory(x, s.MemoryFile)
+		x.QEMUCommandline, err = commandLine(memoryArguments(s, "on")...), d.chownMemoryFile(x, s.MemoryFile)
 	}
 	if err != nil {
 		return fmt.Errorf("define %s: %w", s.Name, err)
@@ -239,8 +239,8 @@ func (d *Driver) Define(ctx context.Context, s *hypervisor.Spec) error {
 	return d.define(ctx, s, x)
 }
 
-// giveMemory makes the user of a VM the owner of the memory file that the VM writes.
-func (d *Driver) giveMemory(x *libvirtxml.Domain, path string) error {
+// chownMemoryFile makes the user of a VM the owner of the memory file that the VM writes.
+func (d *Driver) chownMemoryFile(x *libvirtxml.Domain, path string) error {
 	if d.host.uid == 0 {
 		return nil
 	}
@@ -297,7 +297,7 @@ func (d *Driver) Undefine(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		d.takeBackShareable(x, x.Devices.Disks...)
+		d.revokeShareable(x, x.Devices.Disks...)
 		if err := d.removeProfile(dom); err != nil {
 			return err
 		}

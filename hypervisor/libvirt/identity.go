@@ -48,12 +48,12 @@ func (h *host) separateUsers() error {
 		!slices.Equal(strings.Fields(string(ids)), []string{"0", "0", "4294967295"}) {
 		return errors.New("the server runs in a user namespace, which lacks the ids")
 	}
-	return h.openKVM()
+	return h.grantKVM()
 }
 
-// openKVM grants the emulators' group access to /dev/kvm. libvirt's default user may have access through a
+// grantKVM grants the emulators' group access to /dev/kvm. libvirt's default user may have access through a
 // supplementary group, but a user ID without an account has none.
-func (h *host) openKVM() error {
+func (h *host) grantKVM() error {
 	if h.accel != hypervisor.AccelKVM {
 		return nil
 	}
@@ -113,7 +113,7 @@ func (d *Driver) withFiles(x *lx.Domain, disks []lx.DomainDisk, memory string, o
 		switch top := disk.Source; {
 		case top == nil || top.File == nil:
 		case disk.Shareable != nil:
-			err = errors.Join(err, d.lend(top.File.File, uid, acl.Read|acl.Write))
+			err = errors.Join(err, d.grantAccess(top.File.File, uid, acl.Read|acl.Write))
 		case len(top.File.SecLabel) > 0:
 			lent[top.File.File] = acl.Read
 		default:
@@ -126,8 +126,8 @@ func (d *Driver) withFiles(x *lx.Domain, disks []lx.DomainDisk, memory string, o
 		}
 	}
 	for path, perm := range lent {
-		err = errors.Join(err, d.lend(path, uid, perm))
-		defer d.takeBack(path, uid)
+		err = errors.Join(err, d.grantAccess(path, uid, perm))
+		defer d.revokeAccess(path, uid)
 	}
 	if err != nil {
 		return err
@@ -135,8 +135,8 @@ func (d *Driver) withFiles(x *lx.Domain, disks []lx.DomainDisk, memory string, o
 	return open()
 }
 
-// lend gives a user access to a file. Without access control lists, all emulators get it.
-func (d *Driver) lend(path string, uid uint32, perm acl.Perm) error {
+// grantAccess gives a user access to a file. Without access control lists, all emulators get it.
+func (d *Driver) grantAccess(path string, uid uint32, perm acl.Perm) error {
 	_, err := acl.Grant(path, uid, perm)
 	if errors.Is(err, errors.ErrUnsupported) {
 		err = errors.Join(os.Chown(path, -1, int(d.host.gid)), os.Chmod(path, 0o600|os.FileMode(perm)<<3))
@@ -147,8 +147,8 @@ func (d *Driver) lend(path string, uid uint32, perm acl.Perm) error {
 	return nil
 }
 
-// takeBack revokes uid's access to a file, unless uid is the default user, which several emulators share.
-func (d *Driver) takeBack(path string, uid uint32) {
+// revokeAccess revokes uid's access to a file, unless uid is the default user, which several emulators share.
+func (d *Driver) revokeAccess(path string, uid uint32) {
 	if uid == d.host.uid {
 		return
 	}
@@ -158,11 +158,11 @@ func (d *Driver) takeBack(path string, uid uint32) {
 	}
 }
 
-// takeBackShareable revokes the VM user's access to those of the given disks that are shareable.
-func (d *Driver) takeBackShareable(x *lx.Domain, disks ...lx.DomainDisk) {
+// revokeShareable revokes the VM user's access to those of the given disks that are shareable.
+func (d *Driver) revokeShareable(x *lx.Domain, disks ...lx.DomainDisk) {
 	for _, disk := range disks {
 		if disk.Shareable != nil {
-			d.takeBack(pathOf(disk.Source), d.userOf(x))
+			d.revokeAccess(pathOf(disk.Source), d.userOf(x))
 		}
 	}
 }

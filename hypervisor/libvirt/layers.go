@@ -140,7 +140,7 @@ func (d *Driver) freezeDisks(
 
 // MergeLayer merges a frozen layer into the one below; see hypervisor.Driver.
 func (d *Driver) MergeLayer(ctx context.Context, name, serial, layer string) error {
-	end, err := d.awaitTurn(ctx, name)
+	end, err := d.lockMerge(ctx, name)
 	if err != nil {
 		return err
 	}

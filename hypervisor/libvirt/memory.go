@@ -98,7 +98,7 @@ func (d *Driver) migrateTo(ctx context.Context, name string, w io.Writer) error 
 	}
 	defer listener.Close()
 	defer context.AfterFunc(ctx, func() { listener.Close() })()
-	err = errors.Join(giveToEmulator(socket.Name), listener.SetDeadline(time.Now().Add(d.cfg.CallLimit)),
+	err = errors.Join(chownToEmulator(socket.Name), listener.SetDeadline(time.Now().Add(d.cfg.CallLimit)),
 		d.monitor(ctx, name, "migrate-set-parameters", object{"max-bandwidth": int64(1 << 40)}, nil))
 	if err != nil {
 		return err

@@ -116,8 +116,8 @@ func (d *Driver) emulatorDir(ctx context.Context, name string) (string, error) {
 	return dir.Name(), dir.Chmod(0o700)
 }
 
-// giveToEmulator changes the owner of a file in an emulator's directory to that directory's owner.
-func giveToEmulator(path string) error {
+// chownToEmulator changes the owner of a file in an emulator's directory to that directory's owner.
+func chownToEmulator(path string) error {
 	var dir syscall.Stat_t
 	if err := syscall.Stat(filepath.Dir(path), &dir); err != nil {
 		return os.NewSyscallError("stat", err)

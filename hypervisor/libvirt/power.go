@@ -14,9 +14,9 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/cgroup"
 )
 
-// askAgain is the interval at which Stop and Reboot press the power button again. A guest that is still booting
-// misses the first presses, and one in suspend-to-idle only wakes up.
-const askAgain = 5 * time.Second
+// powerButtonInterval is the interval at which Stop and Reboot press the power button again. A guest that is still
+// booting misses the first presses, and one in suspend-to-idle only wakes up.
+const powerButtonInterval = 5 * time.Second
 
 // Start starts a VM, paused before its first instruction.
 func (d *Driver) Start(ctx context.Context, name string) error {
@@ -44,7 +44,7 @@ func (d *Driver) Start(ctx context.Context, name string) error {
 // its files.
 func (d *Driver) launch(x *lx.Domain, memoryFile string, create func() error) error {
 	if d.host.ownUsers {
-		if err := d.host.openKVM(); err != nil { // reloading the KVM module recreates /dev/kvm
+		if err := d.host.grantKVM(); err != nil { // reloading the KVM module recreates /dev/kvm
 			return err
 		}
 	}
@@ -91,7 +91,7 @@ func (d *Driver) switchTo(
 ) error {
 	return d.on(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
 		m, err := readVM(l, dom)
-		if err == nil && m.Reason == hypervisor.ReasonAsleep { // libvirt can neither resume nor pause such a VM
+		if err == nil && m.Reason == hypervisor.ReasonSuspendedToRAM { // libvirt can neither resume nor pause such a VM
 			m.State = hypervisor.StateRunning
 			err = l.DomainPmWakeup(dom, 0)
 		}
@@ -133,10 +133,10 @@ func (d *Driver) Stop(ctx context.Context, name string, grace time.Duration) err
 	events := d.hub.watch(watch, name)
 	deadline := time.NewTimer(max(grace, 0))
 	defer deadline.Stop()
-	ask := time.NewTicker(askAgain)
+	ask := time.NewTicker(powerButtonInterval)
 	defer ask.Stop()
 	for {
-		m, err := d.getAwake(ctx, name)
+		m, err := d.wakeAndGet(ctx, name)
 		switch {
 		case errors.Is(err, hypervisor.ErrNotFound):
 			return nil
@@ -177,7 +177,7 @@ func (d *Driver) Stop(ctx context.Context, name string, grace time.Duration) err
 // Reboot asks the guest to reboot. It resets the VM if that takes longer than grace. The emulator keeps running, and
 // so the VM keeps its network interfaces.
 func (d *Driver) Reboot(ctx context.Context, name string, grace time.Duration) (reset bool, err error) {
-	m, err := d.getAwake(ctx, name)
+	m, err := d.wakeAndGet(ctx, name)
 	if err != nil {
 		return false, err
 	}
@@ -197,7 +197,7 @@ func (d *Driver) Reboot(ctx context.Context, name string, grace time.Duration) (
 	}
 	deadline := time.NewTimer(grace)
 	defer deadline.Stop()
-	ask := time.NewTicker(askAgain)
+	ask := time.NewTicker(powerButtonInterval)
 	defer ask.Stop()
 	for {
 		select {
@@ -225,10 +225,10 @@ func (d *Driver) Reboot(ctx context.Context, name string, grace time.Duration) (
 	}
 }
 
-// getAwake is like Get, but first wakes a guest that has suspended itself.
-func (d *Driver) getAwake(ctx context.Context, name string) (hypervisor.VM, error) {
+// wakeAndGet is like Get, but first wakes a guest that has suspended itself.
+func (d *Driver) wakeAndGet(ctx context.Context, name string) (hypervisor.VM, error) {
 	m, err := d.Get(ctx, name)
-	if err != nil || m.Reason != hypervisor.ReasonAsleep {
+	if err != nil || m.Reason != hypervisor.ReasonSuspendedToRAM {
 		return m, err
 	}
 	m.State, m.Reason = hypervisor.StateRunning, hypervisor.ReasonNone // libvirt learns that a moment later

@@ -26,7 +26,7 @@ func translate(state lv.DomainState, reason int32) (hypervisor.State, hypervisor
 	case lv.DomainRunning, lv.DomainBlocked:
 		return hypervisor.StateRunning, hypervisor.ReasonNone
 	case lv.DomainPmsuspended:
-		return hypervisor.StatePaused, hypervisor.ReasonAsleep
+		return hypervisor.StatePaused, hypervisor.ReasonSuspendedToRAM
 	case lv.DomainPaused:
 		switch lv.DomainPausedReason(reason) {
 		case lv.DomainPausedIoerror:

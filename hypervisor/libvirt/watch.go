@@ -207,7 +207,7 @@ func (h *hub) lifecycle(
 			out.Reason = hypervisor.ReasonIOError
 		}
 	case lv.DomainEventPmsuspended:
-		out.State, out.Reason = hypervisor.StatePaused, hypervisor.ReasonAsleep
+		out.State, out.Reason = hypervisor.StatePaused, hypervisor.ReasonSuspendedToRAM
 	case lv.DomainEventResumed:
 		out.State = hypervisor.StateRunning
 	case lv.DomainEventShutdown:

@@ -35,7 +35,7 @@ func TestCommandsThatReachAGuestFindTheirKeysAndAskIAM(t *testing.T) {
 		"stranger", stranger.Access, stranger.Secret, s.Endpoint), 0o600))
 	want := func(text string, env []string, args ...string) {
 		t.Helper()
-		out, err := s.Elsewhere(t, append(env, "AWS_CONFIG_FILE="+profiles), args...).CombinedOutput()
+		out, err := s.RemoteCommand(t, append(env, "AWS_CONFIG_FILE="+profiles), args...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), text) {
 			t.Errorf("aureole %v: got %v %s, want a failure with %q", args, err, out, text)
 		}

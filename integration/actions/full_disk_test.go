@@ -27,7 +27,8 @@ const denyAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":
 func cloudOnSmallDisk(t *testing.T) (c *cloud, fill func()) {
 	dir := filepath.Join(t.TempDir(), "disk")
 	faultfs.Tmpfs(t, dir, 8<<30)
-	c = newCloudOn(t, harness.Start(t, harness.Options{Dir: dir, Alone: true, Args: []string{"--hypervisor", "test"}}))
+	c = newCloudOn(t, harness.Start(t,
+		harness.Options{Dir: dir, Standalone: true, Args: []string{"--hypervisor", "test"}}))
 	return c, func() {
 		var fs unix.Statfs_t
 		testutil.Must(t, unix.Statfs(dir, &fs))

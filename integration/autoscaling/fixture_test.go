@@ -47,7 +47,7 @@ type fixture struct {
 }
 
 func startServer(t testing.TB, env ...string) *harness.Server {
-	return harness.Start(t, harness.Options{Env: env, Alone: env != nil,
+	return harness.Start(t, harness.Options{Env: env, Standalone: env != nil,
 		Args: []string{"--hypervisor", "test", "--public-addresses", "100.64.0.0/20"}})
 }
 

@@ -128,7 +128,7 @@ func list(t *testing.T, env []string, place string) (all []listed) {
 // TestBackupToABucketIsRestored stores the backups of a stopped server in a bucket of another server, without the
 // encryption keys.
 func TestBackupToABucketIsRestored(t *testing.T) {
-	s, vault := harness.Start(t, harness.Options{Alone: true}), harness.Start(t, harness.Options{TLS: true})
+	s, vault := harness.Start(t, harness.Options{Standalone: true}), harness.Start(t, harness.Options{TLS: true})
 	fill(t, s)
 	before := describe(t, client(t, s))
 	_, err := aureole(t, vault.AWSEnv(), "backup", "s3://backups/a", "--data", s.Data[0], "--keys", "none",
@@ -195,7 +195,7 @@ func makeBucket(t *testing.T, s *harness.Server, name string) {
 
 func TestCopiesThatShareABodyAreRestored(t *testing.T) {
 	noGrace := []string{"--delete-grace", "1ms", "--orphan-grace", "1ms"}
-	s := harness.Start(t, harness.Options{Alone: true, Args: noGrace})
+	s := harness.Start(t, harness.Options{Standalone: true, Args: noGrace})
 	makeBucket(t, s, "data")
 	send := func(method, key string, body []byte, headers ...wire.Field) []byte {
 		t.Helper()

@@ -39,7 +39,7 @@ func awaitCold(t *testing.T, s *harness.Server, bodies int) {
 func TestColdClassInAnotherServer(t *testing.T) {
 	t.Parallel()
 	s := harness.Start(t, harness.Options{Args: []string{"--delete-grace", "1s"}})
-	vault := harness.Start(t, harness.Options{Alone: true})
+	vault := harness.Start(t, harness.Options{Standalone: true})
 	ctx, c, far := t.Context(), client(t, s), client(t, vault)
 	bucket, key, body := aws.String("locked"), aws.String("held/secret-name"), harness.Bytes(1, 300_000)
 	for _, c := range []*s3.Client{c, far} {

@@ -49,7 +49,7 @@ func keysIn(t *testing.T, dir string) []string {
 
 func TestKeyCommandLeavesNoKeyInTheDataDirectories(t *testing.T) {
 	const passphrase = "six words that nobody would guess"
-	s := harness.Start(t, harness.Options{Alone: true, Devices: 2, Args: []string{"--hypervisor", "test"}})
+	s := harness.Start(t, harness.Options{Standalone: true, Devices: 2, Args: []string{"--hypervisor", "test"}})
 	const access, secret = "AKIAKEYCOMMAND000001", "a-secret-that-the-master-key-has-sealed0"
 	account := regexp.MustCompile(`iam::(\d{12}):`).FindStringSubmatch(testutil.MustGet(s.IAM("GetUser"))(t))[1]
 	testutil.MustGet(s.CreateUser(account, "ann", access, secret))(t)

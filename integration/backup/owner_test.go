@@ -18,7 +18,7 @@ import (
 // Root may back up a running server of another user. In the directory of a stopped server, root would leave files that
 // the server cannot link into its snapshots, so later backups would lack the data in those files.
 func TestStoppedServerOfAnotherUserIsRefused(t *testing.T) {
-	s := harness.Start(t, harness.Options{Alone: true})
+	s := harness.Start(t, harness.Options{Standalone: true})
 	const user = 65534
 	place := filepath.Join(t.TempDir(), "backups")
 	testutil.MustGet(aureole(t, nil, "backup", place, "--data", s.Data[0], "--keys", "none"))(t)

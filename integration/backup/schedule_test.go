@@ -117,7 +117,7 @@ func empty(t *testing.T, c *s3.Client, bucket string) {
 
 func TestServerBacksItselfUp(t *testing.T) {
 	t.Parallel()
-	s := harness.Start(t, harness.Options{Alone: true})
+	s := harness.Start(t, harness.Options{Standalone: true})
 	c, place, body := client(t, s), filepath.Join(t.TempDir(), "backups"), harness.Bytes(1, 5<<20)
 	testutil.MustGet(c.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: aws.String("confidential")}))(t)
 	putObject(t, c, "confidential", "large", body)
@@ -191,7 +191,7 @@ func TestServerBacksItselfUp(t *testing.T) {
 
 func TestBucketIsRestoredIntoARunningServer(t *testing.T) {
 	t.Parallel()
-	s, vault := harness.Start(t, harness.Options{TLS: true}), harness.Start(t, harness.Options{Alone: true})
+	s, vault := harness.Start(t, harness.Options{TLS: true}), harness.Start(t, harness.Options{Standalone: true})
 	ctx, c := t.Context(), client(t, s)
 	fill(t, s)
 	want := describe(t, c)

@@ -77,7 +77,7 @@ func (u *suite) unharmed() {
 	if limit := int64(200 << 20); use.PeakRSS > limit {
 		u.Errorf("peak memory %d MiB, want less than %d", use.PeakRSS>>20, limit>>20)
 	}
-	if err := u.server.Damage(); err != nil {
+	if err := u.server.CheckLog(); err != nil {
 		u.Error(err)
 	}
 }

@@ -35,7 +35,7 @@ func runBackup(ctx context.Context, c config, server *harness.Server) error {
 			with := (round + turn) % 2
 			var err error
 			if with == 1 {
-				get[1], put[1], err = besideBackup(ctx, e, round)
+				get[1], put[1], err = duringBackup(ctx, e, round)
 			} else {
 				get[0], put[0], err = foreground(ctx, e, e.duration)
 			}
@@ -56,8 +56,8 @@ func runBackup(ctx context.Context, c config, server *harness.Server) error {
 	return nil
 }
 
-// besideBackup measures requests during the first backup into a new directory. Then it kills the backup.
-func besideBackup(ctx context.Context, e *env, round int) (get, put sample, err error) {
+// duringBackup measures requests during the first backup into a new directory. Then it kills the backup.
+func duringBackup(ctx context.Context, e *env, round int) (get, put sample, err error) {
 	cmd := e.server.Command("backup", filepath.Join(e.server.Data[0], "..", fmt.Sprint("backup", round)), "--keys",
 		"none")
 	if err := cmd.Start(); err != nil {

@@ -184,13 +184,13 @@ func report(e *env, get, put []sample, get0, put0 sample) {
 		p99/ms(put0.P99), mibs(e.usage().PeakRSS))
 }
 
-var errLeft = errors.New("the pass left objects")
+var errObjectsRemain = errors.New("the pass left objects")
 
 // check returns an error if objects remain that the pass should have deleted.
 func check(c *client, bucket string) error {
 	keys, _, _, err := c.page(bucket, "list-type=2&max-keys=1000")
 	if err == nil && keys > 0 {
-		err = fmt.Errorf("%w: %d on the first page", errLeft, keys)
+		err = fmt.Errorf("%w: %d on the first page", errObjectsRemain, keys)
 	}
 	return err
 }

@@ -43,33 +43,33 @@ import (
 
 // config holds the flags of the command line.
 type config struct {
-	rounds   int
-	duration time.Duration
-	only     []string
-	quick    bool
-	scale    bool
-	growth   bool
-	repair   bool
-	nodes    int
-	minio    string
-	minioIP  string
-	before   string
-	life     bool
-	backup   bool
-	session  bool
-	ceiling  bool
-	tenants  bool
-	percent  int  // for -tenants: how full the first tenant is
-	fill     bool // for -lifecycle: only create the versions
-	objects  int  // number of objects for listings
-	million  int  // number of objects for -scale
-	dir      string
-	jsonOut  string
-	page     string
-	pprof    string
-	tls      bool
-	devices  int
-	args     []string
+	rounds    int
+	duration  time.Duration
+	only      []string
+	quick     bool
+	scale     bool
+	growth    bool
+	repair    bool
+	nodes     int
+	minio     string
+	minioIP   string
+	before    string
+	lifecycle bool
+	backup    bool
+	session   bool
+	ceiling   bool
+	tenants   bool
+	percent   int  // for -tenants: how full the first tenant is
+	fill      bool // for -lifecycle: only create the versions
+	objects   int  // number of objects for listings
+	million   int  // number of objects for -scale
+	dir       string
+	jsonOut   string
+	page      string
+	pprof     string
+	tls       bool
+	devices   int
+	args      []string
 }
 
 func main() {
@@ -87,7 +87,7 @@ func main() {
 	flag.StringVar(&c.minioIP, "minio-ip", "127.0.0.1", "address of MinIO, which refuses loopback in a container")
 	flag.StringVar(&c.before, "before", "", "the binary of another version of Aureole")
 	flag.IntVar(&c.objects, "objects", 100_000, "objects of the listing scenarios")
-	flag.BoolVar(&c.life, "lifecycle", false,
+	flag.BoolVar(&c.lifecycle, "lifecycle", false,
 		"measure a listing of -million versions and a lifecycle pass over them instead")
 	flag.BoolVar(&c.backup, "backup", false, "measure requests with and without a backup beside them instead")
 	flag.BoolVar(&c.tenants, "tenants", false, "measure what one tenant does to another instead")
@@ -179,7 +179,7 @@ func run(ctx context.Context, c config) error {
 	if c.backup {
 		return runBackup(ctx, c, server)
 	}
-	if c.life {
+	if c.lifecycle {
 		return runLifecycle(ctx, c, server)
 	}
 

@@ -36,8 +36,8 @@ func httpFrom(t *testing.T, s *harness.Server, address string) *http.Client {
 func TestBehindNginxWithTLS(t *testing.T) {
 	const account = "123456789012"
 	s := harness.Start(t, harness.Options{
-		Env:   []string{"AUREOLE_ROOT_ACCOUNT_ID=" + account},
-		Alone: true, Args: []string{"--trusted-proxy", proxyAddress + "/32", "--access-log", "all"},
+		Env:        []string{"AUREOLE_ROOT_ACCOUNT_ID=" + account},
+		Standalone: true, Args: []string{"--trusted-proxy", proxyAddress + "/32", "--access-log", "all"},
 	})
 	proxy := harness.Nginx(t, s, proxyAddress)
 	c := goClient(t, proxy, func(o *s3.Options) { o.HTTPClient = httpFrom(t, proxy, clientAddress) })

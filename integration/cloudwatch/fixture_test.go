@@ -26,7 +26,7 @@ type cloud struct {
 }
 
 func start(t testing.TB, args ...string) *cloud {
-	s := harness.Start(t, harness.Options{Alone: len(args) > 0,
+	s := harness.Start(t, harness.Options{Standalone: len(args) > 0,
 		Args: append([]string{"--hypervisor", "test"}, args...)})
 	return connect(t, s, s.AccessKey, s.SecretKey)
 }

@@ -50,7 +50,7 @@ func onLoopback(t *testing.T, first *node, database string, args ...string) *nod
 	testutil.Must(t, m.serve())
 	t.Cleanup(func() {
 		m.Kill()
-		if err := m.Damage(); err != nil || t.Failed() {
+		if err := m.CheckLog(); err != nil || t.Failed() {
 			t.Errorf("%v; end of the log of %s:\n%s", err, m.name, m.LogTail(2<<10))
 		}
 	})
@@ -144,7 +144,7 @@ func TestUnusableIndexGives503AndLosesNoBody(t *testing.T) {
 
 	testutil.Must(t, m.Stop(t.Context()))
 	m.wantRefusal("needs a running server", "backup", t.TempDir(), "--keys", "clear")
-	testutil.Must(t, m.Elsewhere(t, nil, "repair", "--accept-loss", m.Data[0]).Run())
+	testutil.Must(t, m.RemoteCommand(t, nil, "repair", "--accept-loss", m.Data[0]).Run())
 	m.SetEnv("AUREOLE_INDEX_PASSWORD", db.Password)
 	withoutFile, _, _ := strings.Cut(own, "&password-file")
 	testutil.Must(t, m.relaunchWith(withoutFile).WaitReady())

@@ -140,7 +140,7 @@ func (p *promises) awaitRecovery(all []*node) {
 		return
 	}
 	_, err := all[0].ClusterWhen(waitTimeout, func(c harness.Cluster) bool {
-		return c.Sound() && c.Tolerates == min(2, (len(all)-1)/2)
+		return c.Healthy() && c.Tolerates == min(2, (len(all)-1)/2)
 	})
 	testutil.Must(p.t, err)
 	if p.IntN(3) == 0 {

@@ -141,7 +141,7 @@ func TestAbsentNodeReturnsByItselfAndLearnsTheDeletes(t *testing.T) {
 	each := func(blobs int64) func(harness.Cluster) bool {
 		return func(s harness.Cluster) bool {
 			return s.Nodes[0].Blobs == blobs && s.Nodes[1].Blobs == blobs && s.Nodes[2].Blobs == blobs &&
-				s.Tolerates == 1 && s.Sound()
+				s.Tolerates == 1 && s.Healthy()
 		}
 	}
 	testutil.MustGet(a.ClusterWhen(waitTimeout, each(15)))(t)

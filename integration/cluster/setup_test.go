@@ -83,7 +83,7 @@ func newNode(t testing.TB, args ...string) *node {
 	t.Cleanup(func() {
 		if m.Server != nil {
 			m.Kill()
-			if err := m.Damage(); err != nil {
+			if err := m.CheckLog(); err != nil {
 				t.Error(err)
 			}
 			if t.Failed() {

@@ -65,7 +65,7 @@ func TestStatusNamesRequestsWhileTheOnlyDiskIsFrozen(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "disk")
 	faultfs.Ext4(t, dir, 2<<30)
-	m := &node{t: t, Server: harness.Start(t, harness.Options{Alone: true, Args: []string{"--hypervisor", "off"}})}
+	m := &node{t: t, Server: harness.Start(t, harness.Options{Standalone: true, Args: []string{"--hypervisor", "off"}})}
 	m.Kill()
 	m.SetData(filepath.Join(dir, "data"))
 	testutil.Must(t, m.Start())

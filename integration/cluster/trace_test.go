@@ -40,13 +40,13 @@ func TestOperatorTracesAndChartsAllNodes(t *testing.T) {
 			args = append(args, "--join", testutil.MustGet(nodes["a"].Token())(t))
 		}
 		args = append(args, "--hypervisor", "test", fmt.Sprint("--compute-only=", name == "host"))
-		nodes[name] = harness.Start(t, harness.Options{Alone: true, Args: args})
+		nodes[name] = harness.Start(t, harness.Options{Standalone: true, Args: args})
 	}
 	a := nodes["a"]
 	testutil.MustGet(a.ClusterWhen(3*time.Minute, harness.Cluster.Settled))(t)
 	output := testutil.MustGet(os.Create(t.TempDir() + "/trace"))(t)
 	defer output.Close()
-	trace := a.Elsewhere(t, a.AWSEnv(), "trace")
+	trace := a.RemoteCommand(t, a.AWSEnv(), "trace")
 	trace.Stdout, trace.Stderr = output, output
 	testutil.Must(t, trace.Start())
 	t.Cleanup(func() { _ = trace.Wait() }) // the end of the test kills it

@@ -20,7 +20,7 @@ import (
 // down. Every read stays correct. Afterwards the damaged device alone can serve everything, which proves that it was
 // repaired. That needs replicas: the default erasure code needs two devices.
 func TestDamageOfOneDeviceIsRepaired(t *testing.T) {
-	s := harness.Start(t, harness.Options{Alone: true, Devices: 3, Replicas: 3})
+	s := harness.Start(t, harness.Options{Standalone: true, Devices: 3, Replicas: 3})
 	makeBucket(t, s)
 	l := fill(t, s, 70)
 	hurt := s.Data[1]

@@ -110,7 +110,7 @@ func randomRanges(t *testing.T, target wire.Target, bodies map[string][]byte, rn
 // announced length, and that the server logs the error. Data outside the damaged block stays readable.
 func TestDamageTruncatesTheResponse(t *testing.T) {
 	eachScheme(t, func(t *testing.T, o harness.Options) {
-		o.Alone, o.Args = true, []string{"--access-log", "errors"}
+		o.Standalone, o.Args = true, []string{"--access-log", "errors"}
 		s := harness.Start(t, o)
 		makeBucket(t, s)
 		target := s.Target()

@@ -19,7 +19,8 @@ import (
 func TestAddingAndRemovingDevicesLosesNothing(t *testing.T) {
 	start := seed(t)
 	// The readers never rest, so by default the moves would get a tenth of the time.
-	s := harness.Start(t, harness.Options{Alone: true, Devices: 3, Replicas: 2, Args: []string{"--repair-share=100"}})
+	s := harness.Start(t, harness.Options{Standalone: true, Devices: 3, Replicas: 2,
+		Args: []string{"--repair-share=100"}})
 	makeBucket(t, s)
 	l := fill(t, s, 60)
 

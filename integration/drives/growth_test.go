@@ -83,7 +83,7 @@ func TestServerGrowsToThreeNodesWithoutAConversion(t *testing.T) {
 	s.fill("old", 90)
 	dir := t.TempDir()
 	faultfs.Tmpfs(t, dir+"/data1", diskSize)
-	second := harness.Options{Alone: true, Dir: dir, Args: asNode(t, "b", s)}
+	second := harness.Options{Standalone: true, Dir: dir, Args: asNode(t, "b", s)}
 	if b, err := harness.New(second); err == nil {
 		b.Kill()
 		t.Fatal("a node has joined that is too small for a replica of everything")

@@ -34,7 +34,7 @@ func start(t *testing.T, n int, mount func(testing.TB, string, int64), args ...s
 		mount(t, fmt.Sprint(dir, "/data", i+1), diskSize)
 	}
 	return &server{t: t, Server: harness.Start(t, harness.Options{
-		Alone: true, Dir: dir, Devices: n, Args: append(args, "--default-encryption", "AES256"),
+		Standalone: true, Dir: dir, Devices: n, Args: append(args, "--default-encryption", "AES256"),
 	})}
 }
 

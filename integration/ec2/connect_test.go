@@ -32,7 +32,7 @@ func (m *testVM) connectThroughEndpoint(t *testing.T) *harness.Interactive {
 		t.Errorf("after a key was sent for ec2-user, root has the keys %q, want only that of the launch", keys)
 	}
 
-	console := harness.Interact(t, m.Elsewhere(t, m.AWSEnv(), "console", m.id))
+	console := harness.Interact(t, m.RemoteCommand(t, m.AWSEnv(), "console", m.id))
 	console.Type(t, "root", "# ")
 	console.Type(t, "echo $((6 * 7))nd", "42nd")
 	testutil.Eventually(t, "GetConsoleOutput has the output of the session", func() bool {

@@ -15,7 +15,7 @@ import (
 )
 
 func TestOperatorSeesInstancesAndSnapshots(t *testing.T) {
-	s := harness.Start(t, harness.Options{Alone: true, Args: []string{"--hypervisor", "test"}})
+	s := harness.Start(t, harness.Options{Standalone: true, Args: []string{"--hypervisor", "test"}})
 	f := &fixture{t: t, s: s, names: map[string]string{}}
 	f.image()
 	c, ctx := root(s), t.Context()
@@ -62,7 +62,7 @@ func TestOperatorSeesInstancesAndSnapshots(t *testing.T) {
 
 // "None" is what the AWS CLI prints for an image that it has not found.
 func TestLaunchWithoutAHypervisorNamesTheCause(t *testing.T) {
-	c := root(harness.Start(t, harness.Options{Alone: true}))
+	c := root(harness.Start(t, harness.Options{Standalone: true}))
 	for _, image := range []string{"None", "ami-0123456789abcdef0"} {
 		_, err := c.RunInstances(t.Context(), &ec2.RunInstancesInput{
 			ImageId: &image, InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1),
@@ -77,9 +77,9 @@ func TestLaunchWithoutAHypervisorNamesTheCause(t *testing.T) {
 
 func TestOnlyBrowsersGetAPage(t *testing.T) {
 	s := harness.Start(t, harness.Options{
-		Alone: true, Args: []string{"--domain", "s3.test", "--website-domain", "web.test"},
+		Standalone: true, Args: []string{"--domain", "s3.test", "--website-domain", "web.test"},
 	})
-	withoutConsole := harness.Start(t, harness.Options{Alone: true, Args: []string{"--console-listen", "off"}})
+	withoutConsole := harness.Start(t, harness.Options{Standalone: true, Args: []string{"--console-listen", "off"}})
 	for _, tc := range []struct{ url, header, value, want string }{
 		{s.Endpoint, "", "", `<meta name="viewport"`}, // only the console's pages have it, with or without a build
 		{withoutConsole.Endpoint, "", "", "aureole env"},

@@ -45,8 +45,8 @@ func (c Cluster) Settled() bool {
 	return c.Problem == "" && c.PendingVotes == 0 && c.PendingMoves == 0 && c.PendingCopies == 0
 }
 
-// Sound reports whether the cluster is settled, and has no problem with its nodes, stores and devices.
-func (c Cluster) Sound() bool {
+// Healthy reports whether the cluster is settled, and has no problem with its nodes, stores and devices.
+func (c Cluster) Healthy() bool {
 	for _, p := range c.Problems {
 		// Ignore these kinds: "other" is, for example, a missing hypervisor, and the rest are symptoms that linger
 		// after their cause is fixed.
@@ -83,7 +83,7 @@ func (s *Server) Token() (string, error) {
 // inCluster starts two nodes if the environment asks for a cluster, and returns them with the options by which a third
 // node joins.
 func inCluster(t testing.TB, opts Options) (_ Options, others []*Server) {
-	if opts.Alone || os.Getenv("AUREOLE_TEST_CLUSTER") == "" {
+	if opts.Standalone || os.Getenv("AUREOLE_TEST_CLUSTER") == "" {
 		return opts, nil
 	}
 	env := append(opts.Env, "AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_ELECTION_TIMEOUT=2s")

@@ -12,9 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// Elsewhere returns a subcommand of the binary as on another machine: it has only the variables in env, and no data
+// RemoteCommand returns a subcommand of the binary as on another machine: it has only the variables in env, and no data
 // directory. The command has not been started.
-func (s *Server) Elsewhere(t testing.TB, env []string, args ...string) *exec.Cmd {
+func (s *Server) RemoteCommand(t testing.TB, env []string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), s.bin, args...)
 	cmd.Dir = t.TempDir()
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + cmd.Dir, "AWS_EC2_METADATA_DISABLED=true"}, env...)
@@ -23,7 +23,7 @@ func (s *Server) Elsewhere(t testing.TB, env []string, args ...string) *exec.Cmd
 
 // SSH returns "aureole ssh" for a command, without the settings and the known hosts of the machine's user.
 func (s *Server) SSH(t testing.TB, env []string, destination string, command ...string) *exec.Cmd {
-	return s.Elsewhere(t, env, append([]string{
+	return s.RemoteCommand(t, env, append([]string{
 		"ssh", destination, "--", "-F", "/dev/null", "-o", "UserKnownHostsFile=/dev/null", "-o", "LogLevel=ERROR",
 	}, command...)...)
 }

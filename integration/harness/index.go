@@ -37,9 +37,9 @@ func IndexStore(t testing.TB) []string {
 	return []string{"AUREOLE_INDEX_STORE=" + databases.server.NewDatabase(t)}
 }
 
-// onIndex configures a MySQL object index if AUREOLE_TEST_INDEX requests one, and the test has chosen neither a
+// withIndexStore configures a MySQL object index if AUREOLE_TEST_INDEX requests one, and the test has chosen neither a
 // database nor a cluster.
-func onIndex(t testing.TB, opts Options) Options {
+func withIndexStore(t testing.TB, opts Options) Options {
 	chosen := slices.ContainsFunc(slices.Concat(opts.Args, opts.Env), func(s string) bool {
 		name, _, _ := strings.Cut(s, "=")
 		return slices.Contains([]string{"--index-store", "--join", "AUREOLE_INDEX_STORE", "AUREOLE_JOIN"}, name)

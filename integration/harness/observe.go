@@ -35,8 +35,8 @@ func (s *Server) LogTail(n int64) string {
 	return string(b)
 }
 
-// Damage returns an error if the log contains a panic, a fatal error of the runtime, or a data race.
-func (s *Server) Damage() error {
+// CheckLog returns an error if the log contains a panic, a fatal error of the runtime, or a data race.
+func (s *Server) CheckLog() error {
 	b, err := os.ReadFile(s.LogFile)
 	if err != nil {
 		return nil

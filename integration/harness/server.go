@@ -21,12 +21,12 @@ import (
 
 // Options are the options of a server. The zero value means one device and plain HTTP.
 type Options struct {
-	TLS      bool
-	Alone    bool   // the test is about a single node, so AUREOLE_TEST_CLUSTER does not apply
-	MayDie   bool   // the test may leave the server killed
-	Devices  int    // number of data directories; 0 means one
-	Replicas int    // value of --replicas; 0 means the default
-	IP       string // address to listen on; "" means 127.0.0.1
+	TLS        bool
+	Standalone bool   // the test is about a single node, so AUREOLE_TEST_CLUSTER does not apply
+	MayDie     bool   // the test may leave the server killed
+	Devices    int    // number of data directories; 0 means one
+	Replicas   int    // value of --replicas; 0 means the default
+	IP         string // address to listen on; "" means 127.0.0.1
 	// parent of the data directories and the log; New requires it, Start defaults to a temporary directory
 	Dir  string
 	Args []string // additional flags for "aureole serve"

@@ -16,7 +16,7 @@ func Start(t testing.TB, opts Options) *Server {
 	if opts.Dir == "" {
 		opts.Dir = t.TempDir()
 	}
-	opts, others := inCluster(t, onIndex(t, opts))
+	opts, others := inCluster(t, withIndexStore(t, opts))
 	s, err := New(opts)
 	if err != nil {
 		t.Fatalf("start server: %v", err)
@@ -38,7 +38,7 @@ func finish(t testing.TB, s *Server) {
 	} else if !t.Failed() && !s.opts.MayDie {
 		t.Errorf("the server was not running at the end of the test: %v", s.exitErr())
 	}
-	if err := s.Damage(); err != nil {
+	if err := s.CheckLog(); err != nil {
 		t.Error(err)
 	}
 	if t.Failed() {

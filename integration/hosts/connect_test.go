@@ -48,9 +48,9 @@ func TestSSHAndConsoleReachAGuestOnAnotherHostUntilItMoves(t *testing.T) {
 	shell.Type(t, "sh -c 'echo $((1 + 1))nd; exec sleep 999'", "2nd")
 	shell.Type(t, "\x03", "^C")
 	shell.Type(t, "echo $((1 + 2))rd", "3rd")
-	first := harness.Interact(t, s.Elsewhere(t, s.AWSEnv(), "console", g.id))
+	first := harness.Interact(t, s.RemoteCommand(t, s.AWSEnv(), "console", g.id))
 	first.Type(t, "root", "# ")
-	console := harness.Interact(t, s.Elsewhere(t, s.AWSEnv(), "console", g.id))
+	console := harness.Interact(t, s.RemoteCommand(t, s.AWSEnv(), "console", g.id))
 	first.WantEnd(t, "another session has taken the console")
 	console.Type(t, "echo $((6 * 7))nd", "42nd")
 

@@ -68,7 +68,7 @@ func (r *region) clean(t testing.TB) {
 			}
 			return nil
 		})
-		testutil.Must(t, h.Damage())
+		testutil.Must(t, h.CheckLog())
 	}
 }
 

@@ -24,7 +24,7 @@ func TestTheBannerOnATerminalSignsTheRootIn(t *testing.T) {
 	held := testutil.MustGet(os.OpenFile(device, os.O_RDWR|syscall.O_NOCTTY, 0))(t) // or reading would fail
 	defer held.Close()
 	s := harness.Start(t, harness.Options{
-		Alone: true, Args: []string{"--hypervisor", "off"},
+		Standalone: true, Args: []string{"--hypervisor", "off"},
 		Launcher: []string{"sh", "-c", `exec "$@" >` + device, "sh"},
 	})
 	testutil.Must(t, terminal.SetReadDeadline(time.Now().Add(testutil.Timeout)))

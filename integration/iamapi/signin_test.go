@@ -156,11 +156,11 @@ anonymous signin.password account=$account userName=%s password=x => !Authentica
 
 func TestASignInHoldsOnAllNodesAndAfterARestart(t *testing.T) {
 	env := []string{"AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_HYPERVISOR=off"}
-	first := harness.Start(t, harness.Options{Alone: true, Env: env})
+	first := harness.Start(t, harness.Options{Standalone: true, Env: env})
 	// With port 0, the restart would also give the node a new address.
 	env = append(env[1:], "AUREOLE_JOIN="+testutil.MustGet(first.Token())(t),
 		fmt.Sprint("AUREOLE_CLUSTER_ADDRESS=127.0.0.1:", testutil.MustGet(testutil.FreePort())(t)))
-	second := harness.Start(t, harness.Options{Alone: true, Env: env})
+	second := harness.Start(t, harness.Options{Standalone: true, Env: env})
 	vars := map[string]string{}
 	a, b := &script{t: t, server: first, vars: vars}, &script{t: t, server: second, vars: vars}
 	link := strings.TrimSpace(testutil.MustGet(first.CLI("sign-in"))(t))

@@ -79,8 +79,8 @@ func TestKeyCommandWorksWithVault(t *testing.T) {
 	ciphertext := testutil.MustGet(run("write -f -field=ciphertext transit/datakey/wrapped/aureole"))(t)
 	testutil.Must(t, os.WriteFile(wrapped, []byte(ciphertext), 0o600))
 	s := harness.Start(t, harness.Options{
-		Alone: true,
-		Env:   []string{"VAULT_ADDR=" + address, "VAULT_TOKEN=root", "AUREOLE_RECOVERY_PASSPHRASE=" + rand.Text()},
+		Standalone: true,
+		Env:        []string{"VAULT_ADDR=" + address, "VAULT_TOKEN=root", "AUREOLE_RECOVERY_PASSPHRASE=" + rand.Text()},
 		Args: []string{"--hypervisor", "off", "--key-command",
 			harness.Tool(t, "vault") + " write -field=plaintext transit/decrypt/aureole ciphertext=@" + wrapped},
 	})

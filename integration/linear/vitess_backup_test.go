@@ -71,7 +71,7 @@ func TestVitessBackupOutlastsAFailover(t *testing.T) {
 	testutil.Must(t, <-backup)
 	stop.Store(true)
 
-	restored := harness.Start(t, harness.Options{Alone: true})
+	restored := harness.Start(t, harness.Options{Standalone: true})
 	restored.Kill()
 	restored.SetData(filepath.Join(t.TempDir(), "restored"))
 	testutil.MustGet(restored.CLI("restore", dir))(t)

@@ -69,7 +69,8 @@ func TestVitessFaultsThroughS3(t *testing.T) {
 func startOnVitess(t *testing.T, v *mysqltest.Vitess) (first *harness.Server, targets []wire.Target) {
 	env := []string{"AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_ELECTION_TIMEOUT=2s"}
 	for _, url := range v.URLs {
-		s := harness.Start(t, harness.Options{Alone: true, Env: append([]string{"AUREOLE_INDEX_STORE=" + url}, env...)})
+		s := harness.Start(t, harness.Options{Standalone: true,
+			Env: append([]string{"AUREOLE_INDEX_STORE=" + url}, env...)})
 		if first == nil {
 			first, env = s, append(env, "AUREOLE_JOIN="+testutil.MustGet(s.Token())(t))
 		}

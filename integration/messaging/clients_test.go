@@ -11,7 +11,7 @@ import (
 )
 
 func start(t testing.TB) *harness.Server {
-	return harness.Start(t, harness.Options{Alone: true, Args: []string{"--hypervisor", "off"}})
+	return harness.Start(t, harness.Options{Standalone: true, Args: []string{"--hypervisor", "off"}})
 }
 
 // cached returns the path of what integration/setup.sh has installed.

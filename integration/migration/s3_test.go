@@ -256,7 +256,7 @@ func TestPolicyLosesItsGrantsToOtherAccounts(t *testing.T) {
 func TestSourceCannotLiftTheTargetsPublicAccessBlock(t *testing.T) {
 	t.Parallel()
 	_, from := startServer(t)
-	server := harness.Start(t, harness.Options{Alone: true, Args: []string{"--block-public-access"}})
+	server := harness.Start(t, harness.Options{Standalone: true, Args: []string{"--block-public-access"}})
 	from.create(t, "none", "weak", "full")
 	for _, b := range []string{"none", "weak"} {
 		testutil.MustGet(from.PutBucketPolicy(t.Context(), &s3.PutBucketPolicyInput{Bucket: &b, Policy: new(

@@ -40,7 +40,7 @@ func connect(url, access, secret string) *store {
 }
 
 func startServer(t *testing.T) (*harness.Server, *store) {
-	s := harness.Start(t, harness.Options{Alone: true})
+	s := harness.Start(t, harness.Options{Standalone: true})
 	return s, connect(s.Endpoint, s.AccessKey, s.SecretKey)
 }
 

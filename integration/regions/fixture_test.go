@@ -57,7 +57,7 @@ func startUnpaired(t testing.TB, flags func(region string) []string) *processPai
 	p.start = func(name string) *harness.Server {
 		listen := fmt.Sprint("127.0.0.1:", testutil.MustGet(testutil.FreePort())(t))
 		s := harness.Start(t, harness.Options{
-			Alone: true, MayDie: true, SecretKey: rand.Text(),
+			Standalone: true, MayDie: true, SecretKey: rand.Text(),
 			Args: slices.Concat([]string{"--region", name, "--region-listen", listen}, flags(name)),
 		})
 		s.Region, p.addresses[name] = name, p.link.proxy(t, listen)

@@ -220,7 +220,7 @@ func TestNoGuestStaysFrozen(t *testing.T) {
 	p := startUnpaired(t, func(string) []string {
 		return []string{"--hypervisor", "off", "--cluster-address", "127.0.0.1:0", "--public-addresses", h.pool}
 	})
-	host := harness.Start(t, harness.Options{Alone: true, MayDie: true, Args: append(h.flags(),
+	host := harness.Start(t, harness.Options{Standalone: true, MayDie: true, Args: append(h.flags(),
 		"--cluster-address", "127.0.0.1:0", "--region", p.a.Region, "--compute-only",
 		"--join", testutil.MustGet(p.a.Token())(t))})
 	a := p.disks(p.a, p.root)

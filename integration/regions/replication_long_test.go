@@ -59,15 +59,16 @@ func TestBacklogOfAClusterOutlivesEachOfItsNodes(t *testing.T) {
 	nodes := []*harness.Server{p.a}
 	for range 2 {
 		s := harness.Start(t, harness.Options{
-			Alone: true, MayDie: true, SecretKey: p.a.SecretKey, Args: append([]string{"--region", "site-a"}, flags...),
-			Env: []string{"AUREOLE_JOIN=" + testutil.MustGet(p.a.Token())(t)},
+			Standalone: true, MayDie: true, SecretKey: p.a.SecretKey,
+			Args: append([]string{"--region", "site-a"}, flags...),
+			Env:  []string{"AUREOLE_JOIN=" + testutil.MustGet(p.a.Token())(t)},
 		})
 		nodes = append(nodes, s)
 	}
 	a, b := p.mirroredBuckets()
 	for i, node := range nodes {
 		testutil.MustGet(p.a.ClusterWhen(3*time.Minute,
-			func(c harness.Cluster) bool { return len(c.Nodes) == 3 && c.Settled() && c.Sound() }))(t)
+			func(c harness.Cluster) bool { return len(c.Nodes) == 3 && c.Settled() && c.Healthy() }))(t)
 		p.link.Cut()
 		for n := range 30 {
 			a.put(fmt.Sprint(n%5), strings.Repeat("a", 1000*n), s3.PutObjectInput{})

@@ -40,8 +40,8 @@ func main() {
 	}
 }
 
-// bySteps is the default test for a claim that names none.
-const bySteps = "TestFeatures"
+// defaultTest is the default test for a claim that names none.
+const defaultTest = "TestFeatures"
 
 // check returns the claims in file that the responses in dir do not confirm, and the number that they do confirm.
 func check(file, dir string) (missing []string, held int, err error) {
@@ -68,7 +68,7 @@ func check(file, dir string) (missing []string, held int, err error) {
 			}
 			tests := append([]string{by}, or...)
 			if by == "" {
-				tests = append(or, bySteps)
+				tests = append(or, defaultTest)
 			}
 			if slices.ContainsFunc(tests, func(test string) bool {
 				return recorded[test][harness.Response{Operation: operation, Code: code}]

@@ -146,7 +146,7 @@ func TestLargeStackSurvivesKillsOfTheLeader(t *testing.T) {
 	nodes := map[string]*harness.Server{}
 	for _, name := range []string{"a", "b", "c"} {
 		o := options()
-		o.Alone, o.Env = true, []string{"AUREOLE_NODE_NAME=" + name, "AUREOLE_ELECTION_TIMEOUT=2s",
+		o.Standalone, o.Env = true, []string{"AUREOLE_NODE_NAME=" + name, "AUREOLE_ELECTION_TIMEOUT=2s",
 			fmt.Sprint("AUREOLE_CLUSTER_ADDRESS=127.0.0.1:", testutil.MustGet(testutil.FreePort())(t))}
 		if name != "a" {
 			o.Env = slices.Concat(o.Env, []string{"AUREOLE_JOIN=" + testutil.MustGet(nodes["a"].Token())(t)})

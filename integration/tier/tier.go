@@ -58,7 +58,7 @@ func All() []Tier {
 			{Packages: all, First: slow, PerCore: 3, Timeout: "20m"},
 		}},
 		{Target: "test-race", About: "tests and a server under the race detector; needs a C compiler", Steps: []Step{
-			{Packages: all, Only: goroutinesMeet, Race: true, Timeout: "20m"},
+			{Packages: all, Only: isConcurrent, Race: true, Timeout: "20m"},
 			{Packages: goSDK, Only: usesRaceServer, RaceServer: true, Timeout: "20m"},
 		}},
 		{Target: "test-system", Tag: "system", About: "networks, guests, clusters, real clients; needs root",
@@ -114,10 +114,10 @@ func Tags() string {
 	return strings.Join(tags, ",")
 }
 
-// goroutinesMeet selects the tests that "make test-race" builds with the race detector. The detector makes a test up
+// isConcurrent selects the tests that "make test-race" builds with the race detector. The detector makes a test up
 // to twelve times as expensive, so it gets the tests that start goroutines, and the packages that exist to
 // coordinate goroutines.
-func goroutinesMeet(t Test) bool {
+func isConcurrent(t Test) bool {
 	if t.Tag != "" || strings.HasPrefix(t.Package, "integration/") {
 		return false
 	}

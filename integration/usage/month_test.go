@@ -217,7 +217,7 @@ func (r *region) loseHost() {
 	}
 	r.kill(victim)
 	r.advance(r.now + 17)
-	testutil.MustGet(r.node().ClusterWhen(4*time.Minute, func(c harness.Cluster) bool { return !c.Sound() }))(r)
+	testutil.MustGet(r.node().ClusterWhen(4*time.Minute, func(c harness.Cluster) bool { return !c.Healthy() }))(r)
 	testutil.Eventually(r, "the lease ends", func() bool { return a.hostIsLost(pinned) })
 	stranded := map[string]*account{}
 	for _, a := range r.accounts {

@@ -58,7 +58,7 @@ func newRegion(t *testing.T) *region {
 	for n := range 3 {
 		address := fmt.Sprint("127.0.0.1:", testutil.MustGet(testutil.FreePort())(t))
 		o := harness.Options{
-			Alone: true, Env: []string{"TEST_TIME=" + r.dir + "/time", "AUREOLE_CLUSTER_ADDRESS=" + address},
+			Standalone: true, Env: []string{"TEST_TIME=" + r.dir + "/time", "AUREOLE_CLUSTER_ADDRESS=" + address},
 			Args: []string{"--hypervisor", "test", "--node-name", fmt.Sprint("n", n), "--host-lease", "20s"},
 		}
 		o.Env = append(o.Env, database...)

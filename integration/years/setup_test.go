@@ -64,7 +64,7 @@ func region(t testing.TB, nodes, disks int, mount func(dir string), args ...stri
 		}
 		n.setClock(0)
 		o := harness.Options{
-			Dir: n.dir, Devices: disks, Alone: true, StartWait: waitTimeout,
+			Dir: n.dir, Devices: disks, Standalone: true, StartWait: waitTimeout,
 			Env:  []string{"TEST_CLOCK=" + n.dir + "/clock"},
 			Args: append([]string{"--hypervisor", "off", "--node-name", n.name}, args...),
 		}

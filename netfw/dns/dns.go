@@ -268,9 +268,9 @@ func reverse(name string) (netip.Addr, bool) {
 	return a, err == nil && a.Is4()
 }
 
-// ask forwards a question to the other resolvers, sequentially. If none of them answers, it returns a response with an
-// error.
-func (s *Server) ask(q *dns.Msg, w dns.ResponseWriter) *dns.Msg {
+// queryUpstream forwards a question to the other resolvers, sequentially. If none of them answers, it returns a
+// response with an error.
+func (s *Server) queryUpstream(q *dns.Msg, w dns.ResponseWriter) *dns.Msg {
 	fail := func(code int) *dns.Msg {
 		m := new(dns.Msg).SetRcode(q, code)
 		m.RecursionAvailable = s.upstream != nil

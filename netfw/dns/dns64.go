@@ -19,7 +19,7 @@ func (s *Server) synthesize(q, m *dns.Msg, w dns.ResponseWriter) *dns.Msg {
 	}
 	forIPv4 := q.Copy()
 	forIPv4.Question[0].Qtype = dns.TypeA
-	out := s.ask(forIPv4, w)
+	out := s.queryUpstream(forIPv4, w)
 	found := out.Answer
 	out.Question, out.Answer, out.AuthenticatedData = q.Question, nil, false
 	for _, r := range found {

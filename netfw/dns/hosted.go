@@ -13,7 +13,7 @@ type Message = dns.Msg
 
 // Hosted looks up a question in the tenants' hosted zones, and returns the response code, authoritative flag and record
 // sections. It returns nil if no zone visible to the client has the name. It does not follow CNAMEs. An error becomes
-// SERVFAIL. For mayAsk, see PublicNames.Balancers.
+// SERVFAIL. For checkPreVote, see PublicNames.Balancers.
 type Hosted func(ctx context.Context, name string, qtype uint16, from Client, mayAsk func() bool) (*Message, error)
 
 const maxCNAMEs = 8 // maximum length of a CNAME chain
@@ -49,7 +49,7 @@ func (s *Server) hosted(m *dns.Msg, z *Zone, name string, from netip.Addr) bool 
 func (s *Server) resolve(q *dns.Msg, w dns.ResponseWriter, from netip.Addr, depth int) *dns.Msg {
 	m := s.Respond(q, from)
 	if m == nil {
-		m = s.ask(q, w)
+		m = s.queryUpstream(q, w)
 		if applies := s.zone().DNS64; applies != nil && applies(from) {
 			m = s.synthesize(q, m, w)
 		}

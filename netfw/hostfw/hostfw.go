@@ -123,8 +123,8 @@ func Describe(blocked []link.Way) string {
 	return "a host firewall does not forward " + strings.Join(ways, ", ")
 }
 
-// Cure returns instructions for the operator to allow guest traffic permanently, given the active firewalls.
-func (f Firewalls) Cure(mode Mode, active []Program) string {
+// Remediation returns instructions for the operator to allow guest traffic permanently, given the active firewalls.
+func (f Firewalls) Remediation(mode Mode, active []Program) string {
 	byHand := fmt.Sprintf(`add iifname "%[1]su*" accept and oifname "%[1]su*" accept to each forward chain of your `+
 		`own that drops packets, as in /etc/nftables.conf`, f.Prefix)
 	if len(active) == 0 {

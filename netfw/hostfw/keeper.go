@@ -107,7 +107,7 @@ func (k *Keeper) wait(ctx context.Context, again <-chan time.Time) {
 // round adds missing firewall rules and sends a probe. It returns false if a step has failed.
 func (k *Keeper) round(ctx context.Context) bool {
 	active, err := Active(ctx)
-	ok := k.note(ctx, "list", "cannot list the host's firewalls", err)
+	ok := k.logOnce(ctx, "list", "cannot list the host's firewalls", err)
 	for p := range k.opened {
 		k.opened[p] = k.opened[p] && slices.Contains(active, p)
 	}
@@ -115,7 +115,7 @@ func (k *Keeper) round(ctx context.Context) bool {
 		ok = k.openAll(ctx, active) && ok
 	}
 	blocked, err := k.firewalls.Probe(ctx, k.ipv6.Load())
-	if !k.note(ctx, "probe", "cannot determine whether the host forwards guest traffic", err) {
+	if !k.logOnce(ctx, "probe", "cannot determine whether the host forwards guest traffic", err) {
 		k.problem.Store(nil)
 		return false
 	}
@@ -128,7 +128,7 @@ func (k *Keeper) round(ctx context.Context) bool {
 	problem := ""
 	k.reopened = k.reopened && len(blocked) > 0
 	if len(blocked) > 0 {
-		problem = Describe(blocked) + "; " + k.firewalls.Cure(k.mode, active)
+		problem = Describe(blocked) + "; " + k.firewalls.Remediation(k.mode, active)
 	}
 	if was := k.Problem(); problem != "" && problem != was {
 		k.log.Warn("guests are cut off from the network", "why", problem)
@@ -152,14 +152,14 @@ func (k *Keeper) openAll(ctx context.Context, active []Program) bool {
 			k.log.Info("a host firewall now allows guest traffic", "firewall", p,
 				"interfaces", k.firewalls.uplinks(), "name", k.firewalls.label())
 		}
-		k.opened[p] = k.note(ctx, string(p), "cannot open a host firewall for guest traffic", err)
+		k.opened[p] = k.logOnce(ctx, string(p), "cannot open a host firewall for guest traffic", err)
 		ok = ok && k.opened[p]
 	}
 	return ok
 }
 
-// note logs the error of a step unless the step failed in the same way before, and reports whether err is nil.
-func (k *Keeper) note(ctx context.Context, step, message string, err error) bool {
+// logOnce logs the error of a step unless the step failed in the same way before, and reports whether err is nil.
+func (k *Keeper) logOnce(ctx context.Context, step, message string, err error) bool {
 	if err == nil {
 		delete(k.failures, step)
 	} else if ctx.Err() == nil && k.failures[step] != err.Error() {

@@ -39,8 +39,8 @@ func (s *Server) tokenKey(w http.ResponseWriter, r *http.Request, inst *Instance
 	return key
 }
 
-// seal returns the message authentication code of a token.
-func seal(key []byte, instance string, head []byte) []byte {
+// tokenMAC returns the message authentication code of a token.
+func tokenMAC(key []byte, instance string, head []byte) []byte {
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte("aureole imds token\x00" + instance + "\x00"))
 	h.Write(head)
@@ -52,13 +52,13 @@ func newToken(key []byte, instance string, end time.Time) string {
 	b := make([]byte, 8, tokenSize)
 	binary.BigEndian.PutUint32(b, uint32(end.Unix()))
 	_, _ = rand.Read(b[4:8])
-	return base64.URLEncoding.EncodeToString(append(b, seal(key, instance, b)...))
+	return base64.URLEncoding.EncodeToString(append(b, tokenMAC(key, instance, b)...))
 }
 
 // tokenEnd reports whether a token is a valid token of the instance, and when it expires.
 func tokenEnd(key []byte, instance, token string, now time.Time) (time.Time, bool) {
 	b, err := base64.URLEncoding.DecodeString(token)
-	if err != nil || len(b) != tokenSize || !hmac.Equal(b[8:], seal(key, instance, b[:8])) {
+	if err != nil || len(b) != tokenSize || !hmac.Equal(b[8:], tokenMAC(key, instance, b[:8])) {
 		return time.Time{}, false
 	}
 	end := time.Unix(int64(binary.BigEndian.Uint32(b)), 0)

@@ -86,7 +86,7 @@ func (n *Namespace) routeBySource(l netlink.Link, c ProxyInterface) (rules []net
 		}
 		route, rule := routeVia(index, netip.PrefixFrom(a, 0), router), netlink.NewRule()
 		route.MTU, route.Table = c.PathMTU, index
-		rule.Src, rule.Table, rule.Priority, rule.Protocol = bits(a), index, firstBucket, protocol
+		rule.Src, rule.Table, rule.Priority, rule.Protocol = hostIPNet(a), index, firstBucket, protocol
 		rules, err = append(rules, *rule), errors.Join(err, n.Handle.RouteReplace(&route))
 	}
 	return rules, err

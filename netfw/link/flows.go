@@ -196,9 +196,10 @@ func (n *Namespace) EndFlows(f func(Flow) bool) error {
 	return t.Scan(f)
 }
 
-// few is the maximum number of addresses for which the kernel is asked separately. It searches its whole table four
-// times for each address. For a few addresses that is still cheaper than sending the whole table to this process.
-const few = 4
+// maxFilteredAddrs is the maximum number of addresses for which the kernel is asked separately. It searches its whole
+// table four times for each address. For a few addresses that is still cheaper than sending the whole table to this
+// process.
+const maxFilteredAddrs = 4
 
 // EndFlowsOf is like EndFlows, but considers only the flows from or to the given addresses. The kernel selects them.
 func (n *Namespace) EndFlowsOf(addrs []netip.Addr, f func(Flow) bool) error {
@@ -206,7 +207,7 @@ func (n *Namespace) EndFlowsOf(addrs []netip.Addr, f func(Flow) bool) error {
 		return nil
 	}
 	// An IPv6 address may stand for a delegated prefix.
-	if len(addrs) > few || slices.ContainsFunc(addrs, netip.Addr.Is6) {
+	if len(addrs) > maxFilteredAddrs || slices.ContainsFunc(addrs, netip.Addr.Is6) {
 		return n.EndFlows(f)
 	}
 	t, err := OpenFlows(n)
@@ -297,11 +298,11 @@ func parseFlow(attrs []byte) (f Flow) {
 	for kind, a := range attributes(attrs) {
 		switch value := a[unix.NLA_HDRLEN:]; {
 		case kind == ctaOrig:
-			f.Src, f.Dst = ends(value)
+			f.Src, f.Dst = endpoints(value)
 			f.Protocol = uint8(number(value, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM))
 			f.Port = uint16(number(value, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_DST_PORT))
 		case kind == ctaReply:
-			f.ReplySrc, f.ReplyDst = ends(value)
+			f.ReplySrc, f.ReplyDst = endpoints(value)
 			f.ReplyPort = uint16(number(value, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_SRC_PORT))
 		case kind == nl.CTA_TIMEOUT:
 			f.Timeout = number(value)
@@ -329,8 +330,8 @@ func nameOfFlow(attrs []byte) (name []byte) {
 	return name
 }
 
-// ends returns the source and the destination of a tuple.
-func ends(tuple []byte) (src, dst netip.Addr) {
+// endpoints returns the source and the destination of a tuple.
+func endpoints(tuple []byte) (src, dst netip.Addr) {
 	for kind, part := range attributes(tuple) {
 		if kind != ctaTupleIP {
 			continue

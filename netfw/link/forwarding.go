@@ -144,7 +144,7 @@ func EnsureUnreachable(blocks []netip.Prefix, metric int) (added []netip.Prefix,
 		}
 	}
 	for _, b := range added {
-		dst := bits(b.Addr())
+		dst := hostIPNet(b.Addr())
 		dst.Mask = prefixMask(b.Bits(), b.Addr().BitLen())
 		r := &netlink.Route{Dst: dst, Type: unix.RTN_UNREACHABLE, Protocol: protocol, Priority: metric}
 		if err := netlink.RouteReplace(r); err != nil {

@@ -75,7 +75,7 @@ type Inventory struct {
 func TakeInventory(n *Namespace) (Inventory, error) {
 	h := handle(n)
 	links, linksErr := Links(n)
-	addrs, addrsErr := whole(func() ([]netlink.Addr, error) { return h.AddrList(nil, netlink.FAMILY_ALL) })
+	addrs, addrsErr := retryDump(func() ([]netlink.Addr, error) { return h.AddrList(nil, netlink.FAMILY_ALL) })
 	routes, routesErr := h.RouteListFiltered(netlink.FAMILY_ALL,
 		&netlink.Route{Protocol: protocol, Table: unix.RT_TABLE_UNSPEC},
 		netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)

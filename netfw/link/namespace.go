@@ -288,8 +288,8 @@ func set(settings []Sysctl) error {
 	return nil
 }
 
-// router returns the settings of a namespace that routes packets of its taps.
-func router() []Sysctl {
+// routerSysctls returns the settings of a namespace that routes packets of its taps.
+func routerSysctls() []Sysctl {
 	return []Sysctl{
 		{"ipv4/ip_forward", "1"},
 		{"ipv4/ip_early_demux", "0"}, // avoids a socket lookup for each forwarded packet
@@ -315,7 +315,7 @@ func router() []Sysctl {
 
 // EnsureRouter brings up the loopback interface and enables routing in the namespace.
 func (n *Namespace) EnsureRouter() error {
-	if err := n.Do(func() error { return set(router()) }); err != nil {
+	if err := n.Do(func() error { return set(routerSysctls()) }); err != nil {
 		return err
 	}
 	lo, err := n.Handle.LinkByName("lo")

@@ -128,7 +128,7 @@ func tunnelRule(port uint16) *netlink.Rule {
 func openToHosts(l netlink.Link, alias string) error {
 	name := l.Attrs().Name
 	// The loose reverse path filter overrides a strict one of the host, but only works on a link with an address.
-	addr := &netlink.Addr{IPNet: bits(innerEnd.Next()), Scope: unix.RT_SCOPE_HOST}
+	addr := &netlink.Addr{IPNet: hostIPNet(innerEnd.Next()), Scope: unix.RT_SCOPE_HOST}
 	return errors.Join(netlink.LinkSetAlias(l, alias), joinUplinks(l), netlink.AddrReplace(l, addr), set([]Sysctl{
 		{"ipv4/conf/" + name + "/forwarding", "1"},
 		{"ipv4/conf/" + name + "/rp_filter", "2"},

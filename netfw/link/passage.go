@@ -21,8 +21,8 @@ import (
 // ProbeLinks is the part of the names of ProbeForwarding's two links that follows the caller's prefix.
 const ProbeLinks = "probe"
 
-// passageTimeout is how long a packet may take. The kernel usually forwards it before the write returns.
-const passageTimeout = time.Second
+// forwardTimeout is how long a packet may take. The kernel usually forwards it before the write returns.
+const forwardTimeout = time.Second
 
 // Way is a direction and address family of forwarded guest traffic.
 type Way struct{ Inbound, IPv6 bool }
@@ -108,7 +108,7 @@ func (e *probeEnd) setUp(uplink bool) error {
 		err = errors.Join(err, joinUplinks(e.link))
 	}
 	for _, a := range e.addrs {
-		err = errors.Join(err, netlink.RouteAdd(&netlink.Route{LinkIndex: e.link.Attrs().Index, Dst: bits(a)}))
+		err = errors.Join(err, netlink.RouteAdd(&netlink.Route{LinkIndex: e.link.Attrs().Index, Dst: hostIPNet(a)}))
 	}
 	return err
 }
@@ -128,7 +128,7 @@ func (e *probeEnd) reaches(to *probeEnd, family int) (bool, error) {
 	if _, err := e.file.Write(datagram(src, dst, token)); err != nil {
 		return false, err
 	}
-	if err := to.file.SetReadDeadline(time.Now().Add(passageTimeout)); err != nil {
+	if err := to.file.SetReadDeadline(time.Now().Add(forwardTimeout)); err != nil {
 		return false, err
 	}
 	for buf := make([]byte, 1500); ; {

@@ -84,7 +84,7 @@ func directRoute(index int, a netip.Addr) netlink.Route {
 	if via := neighbourOf(a); via != a {
 		return routeVia(index, constraint.Block(a), via)
 	}
-	return netlink.Route{LinkIndex: index, Dst: bits(a), Protocol: protocol, Scope: scopeOf(a)}
+	return netlink.Route{LinkIndex: index, Dst: hostIPNet(a), Protocol: protocol, Scope: scopeOf(a)}
 }
 
 // addressOf is the inverse of directRoute.
@@ -108,7 +108,7 @@ func routeKey(r netlink.Route) string {
 
 // ensureAddr adds an address to a link, unless the link has it.
 func (n *Namespace) ensureAddr(l netlink.Link, a netip.Addr, ones int) error {
-	net := bits(a)
+	net := hostIPNet(a)
 	net.Mask = prefixMask(ones, a.BitLen())
 	addr := &netlink.Addr{IPNet: net}
 	if a.Is6() {
@@ -138,7 +138,7 @@ func (n *Namespace) EnsureLocal(addrs []netip.Addr) error {
 	if err != nil {
 		return fmt.Errorf("loopback: %w", err)
 	}
-	have, err := whole(func() ([]netlink.Addr, error) { return n.Handle.AddrList(lo, netlink.FAMILY_ALL) })
+	have, err := retryDump(func() ([]netlink.Addr, error) { return n.Handle.AddrList(lo, netlink.FAMILY_ALL) })
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func (n *Namespace) EnsureBlackholes(blocks []netip.Prefix) error {
 	}
 	want := map[string]bool{}
 	for _, b := range blocks {
-		dst := bits(b.Masked().Addr())
+		dst := hostIPNet(b.Masked().Addr())
 		dst.Mask = prefixMask(b.Bits(), b.Addr().BitLen())
 		want[dst.String()] = true
 		if existing[dst.String()] {

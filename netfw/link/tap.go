@@ -150,11 +150,11 @@ func Find(n *Namespace, name string) (netlink.Link, error) {
 }
 
 // Links returns all links of a namespace. A nil namespace means the process's own.
-func Links(n *Namespace) ([]netlink.Link, error) { return whole(handle(n).LinkList) }
+func Links(n *Namespace) ([]netlink.Link, error) { return retryDump(handle(n).LinkList) }
 
-// whole repeats a dump that a concurrent change has interrupted. In the host's namespace that happens whenever guests
-// are launched.
-func whole[T any](dump func() ([]T, error)) ([]T, error) {
+// retryDump repeats a dump that a concurrent change has interrupted. In the host's namespace that happens whenever
+// guests are launched.
+func retryDump[T any](dump func() ([]T, error)) ([]T, error) {
 	for range 20 {
 		if all, err := dump(); !errors.Is(err, netlink.ErrDumpInterrupted) {
 			return all, err
@@ -308,7 +308,7 @@ func (n *Namespace) ensureNeighbors(l netlink.Link, guest net.HardwareAddr, host
 	return nil
 }
 
-func bits(a netip.Addr) *net.IPNet {
+func hostIPNet(a netip.Addr) *net.IPNet {
 	return &net.IPNet{IP: ip(a), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
 }
 

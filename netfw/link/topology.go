@@ -33,7 +33,9 @@ type Topology struct {
 func ReadTopology() (*Topology, error) {
 	links, linksErr := Links(nil)
 	addrs, addrsErr := Addresses()
-	routes, routesErr := whole(func() ([]netlink.Route, error) { return netlink.RouteList(nil, netlink.FAMILY_ALL) })
+	routes, routesErr := retryDump(func() ([]netlink.Route, error) {
+		return netlink.RouteList(nil, netlink.FAMILY_ALL)
+	})
 	if err := errors.Join(linksErr, addrsErr, routesErr); err != nil {
 		return nil, fmt.Errorf("interfaces and routes of the host: %w", err)
 	}
@@ -87,7 +89,7 @@ type Address struct {
 
 // Addresses returns the addresses of the host, except the link-local ones of IPv6.
 func Addresses() (all []Address, _ error) {
-	addrs, err := whole(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	addrs, err := retryDump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, fmt.Errorf("addresses of the host: %w", err)
 	}

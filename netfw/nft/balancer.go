@@ -281,8 +281,8 @@ func (l Listener) compile() (rules []rule) {
 	return append(rules, drops("all else"))
 }
 
-// Balanced returns the counters of the load balancers on this host, by Balancer.Addr.
-func (t *Table) Balanced() (map[netip.Addr]Balanced, error) {
+// LoadBalancerStats returns the counters of the load balancers on this host, by Balancer.Addr.
+func (t *Table) LoadBalancerStats() (map[netip.Addr]LoadBalancerStats, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.mu.balancers) == 0 {
@@ -292,7 +292,7 @@ func (t *Table) Balanced() (map[netip.Addr]Balanced, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := map[netip.Addr]Balanced{}
+	all := map[netip.Addr]LoadBalancerStats{}
 	for _, name := range []string{lbFlows, lbPackets} {
 		elements, err := conn.GetSetElements(&nftables.Set{Table: &nftables.Table{Family: inet, Name: t.name},
 			Name: name})
@@ -303,9 +303,9 @@ func (t *Table) Balanced() (map[netip.Addr]Balanced, error) {
 		for _, e := range elements {
 			a, _ := netip.AddrFromSlice(e.Key)
 			if e.Counter != nil && name == lbFlows {
-				all[a] = Balanced{Flows: e.Counter.Packets}
+				all[a] = LoadBalancerStats{Flows: e.Counter.Packets}
 			} else if e.Counter != nil {
-				all[a] = Balanced{all[a].Flows, e.Counter.Packets, e.Counter.Bytes}
+				all[a] = LoadBalancerStats{all[a].Flows, e.Counter.Packets, e.Counter.Bytes}
 			}
 		}
 	}

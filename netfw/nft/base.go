@@ -26,9 +26,9 @@ func fromMAC(set string) match {
 		&expr.Lookup{SourceRegister: reg, SetName: set}}
 }
 
-// lookUpSource looks up the interface, MAC and source address of a packet together. With byPrefix, the key of the
+// lookupSource looks up the interface, MAC and source address of a packet together. With byPrefix, the key of the
 // address's prefix replaces the address.
-func lookUpSource(v4, byPrefix, invert bool) match {
+func lookupSource(v4, byPrefix, invert bool) match {
 	set, offset, length := bound, uint32(12), uint32(4)
 	if !v4 {
 		set, offset, length = bound6, 8, 16
@@ -42,13 +42,13 @@ func lookUpSource(v4, byPrefix, invert bool) match {
 }
 
 // fromBound matches packets whose source is an address of their interface, not counting delegated IPv6 prefixes.
-func fromBound(v4 bool) match { return join(family(v4), lookUpSource(v4, false, false)) }
+func fromBound(v4 bool) match { return join(family(v4), lookupSource(v4, false, false)) }
 
 // fromUnbound matches packets whose source is neither an address of their interface nor in one of its prefixes.
 func fromUnbound(v4 bool) match {
-	m := join(family(v4), lookUpSource(v4, false, true))
+	m := join(family(v4), lookupSource(v4, false, true))
 	if !v4 {
-		m = join(m, lookUpSource(v4, true, true))
+		m = join(m, lookupSource(v4, true, true))
 	}
 	return m
 }
@@ -102,7 +102,7 @@ func guardChains(f Firewall) []chain {
 	}
 	if f.hasIPv6() {
 		guard = append(append(guard, onLinkRules()...), verdict("bound IPv6", route, fromBound(false)),
-			verdict("bound IPv6 prefix", route, ipv6(), lookUpSource(false, true, false)))
+			verdict("bound IPv6 prefix", route, ipv6(), lookupSource(false, true, false)))
 	} else {
 		// Each link-local source would get an entry in the table of IPv6 neighbours, which all namespaces share.
 		guard = append(guard, drops("IPv6 in a network without", ipv6()))

@@ -282,8 +282,8 @@ func shape(o object) *nftables.Set {
 		s.KeyType = nftables.TypeIP6Addr
 	case groupsOf, subnetOf:
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeIFName, nftables.TypeMark
-	case sought:
-		s.KeyType, s.Dynamic, s.HasTimeout, s.Size = nftables.TypeIP6Addr, true, true, soughtSize
+	case unresolvedSet:
+		s.KeyType, s.Dynamic, s.HasTimeout, s.Size = nftables.TypeIP6Addr, true, true, unresolvedSize
 	case rates:
 		s.KeyType, s.Dynamic, s.HasTimeout, s.Size = nftables.TypeIFName, true, true, 1<<16
 	case spoofed, deniedIn, deniedOut, full:

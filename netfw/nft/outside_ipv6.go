@@ -24,10 +24,10 @@ type OutsideIPv6 struct {
 // Each address of a subnet that a guest sends to takes an entry in the kernel's table of IPv6 neighbours for three
 // seconds. The table has 1,024 entries by default.
 const (
-	sought        = "sought" // the set of such addresses, which the kernel fills
-	soughtSize    = 512
-	soughtTimeout = 4 * time.Second
-	soughtRate    = 16 // new elements per second, for one network
+	unresolvedSet     = "sought" // the set of such addresses, which the kernel fills
+	unresolvedSize    = 512
+	unresolvedTimeout = 4 * time.Second
+	unresolvedRate    = 16 // new elements per second, for one network
 )
 
 // compileIPv6 adds the chain that throughHost jumps to with IPv6 packets that leave by no uplink.
@@ -48,11 +48,11 @@ func (o Outside) compileIPv6(u *desiredObjects) {
 		rules = append(rules, drops(fmt.Sprint("neither from nor to the group ", o.UplinkGroup),
 			match{loadMeta(expr.MetaKeyIIFGROUP), differs(group), loadMeta(expr.MetaKeyOIFGROUP), differs(group)}))
 	}
-	u.sets = append(u.sets, object{inet, sought}, object{inet, rates})
+	u.sets = append(u.sets, object{inet, unresolvedSet}, object{inet, rates})
 	u.chains = append(u.chains, regular("forward6", rules...), regular("to_neighbour",
-		accepts("a known connection", established()), accepts("to @"+sought, inSet(sought, false, false)),
-		beyondRate("all", soughtRate),
-		accepts("add to @"+sought, ipv6(), match{loadAddr(false, false), &expr.Dynset{
-			SrcRegKey: reg, SetName: sought, Operation: unix.NFT_DYNSET_OP_ADD, Timeout: soughtTimeout}}),
+		accepts("a known connection", established()), accepts("to @"+unresolvedSet, inSet(unresolvedSet, false, false)),
+		beyondRate("all", unresolvedRate),
+		accepts("add to @"+unresolvedSet, ipv6(), match{loadAddr(false, false), &expr.Dynset{
+			SrcRegKey: reg, SetName: unresolvedSet, Operation: unix.NFT_DYNSET_OP_ADD, Timeout: unresolvedTimeout}}),
 		drops("all else")))
 }

@@ -36,12 +36,12 @@ func NewOfHost(name string, flags Flags) *Table {
 func CanOwn() (bool, error) {
 	t := NewOfHost("aureole", Owned)
 	defer t.Close()
-	return t.knowsFlags()
+	return t.supportsFlags()
 }
 
-// knowsFlags reports whether the kernel supports the table's flags, by trying them in a transaction that is not
+// supportsFlags reports whether the kernel supports the table's flags, by trying them in a transaction that is not
 // committed.
-func (t *Table) knowsFlags() (bool, error) {
+func (t *Table) supportsFlags() (bool, error) {
 	err := t.exchange(false, tableMessage(unix.NFT_MSG_NEWTABLE, inet, t.name+"_trial", t.mu.flags))
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL) {
 		return false, nil
@@ -75,7 +75,7 @@ func (t *Table) claim() error {
 	if t.mu.flags == 0 || t.mu.claimed {
 		return nil
 	}
-	if known, err := t.knowsFlags(); err != nil {
+	if known, err := t.supportsFlags(); err != nil {
 		return err
 	} else if !known {
 		t.mu.flags = 0

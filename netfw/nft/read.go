@@ -57,7 +57,8 @@ func (t *Table) readAll() (*kernelState, error) {
 			if s.Anonymous {
 				continue // an anonymous set of a rule
 			}
-			if slices.Contains([]string{rates, sought, flowSets, offloadMaps}, kindOf(s.Name)) { // volatile elements
+			// Volatile elements.
+			if slices.Contains([]string{rates, unresolvedSet, flowSets, offloadMaps}, kindOf(s.Name)) {
 				m.sets[object{fam, s.Name}] = map[string]string{}
 				continue
 			}

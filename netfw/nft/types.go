@@ -134,9 +134,9 @@ type Flow struct {
 	Packets, Bytes uint64
 }
 
-// Balanced counts the traffic that an interface of a load balancer has forwarded in both directions since it came to
-// the host.
-type Balanced struct{ Flows, Packets, Bytes uint64 }
+// LoadBalancerStats counts the traffic that an interface of a load balancer has forwarded in both directions since it
+// came to the host.
+type LoadBalancerStats struct{ Flows, Packets, Bytes uint64 }
 
 // NATCounters holds a NAT gateway's traffic counters. Bytes include IP headers.
 type NATCounters struct {

@@ -110,7 +110,7 @@ func (l *Log) Add(to *object.Logging, at time.Time, record []byte) {
 	b.to = to
 	b.records = append(b.records, record...)
 	l.mu.bytes[d.account] += len(record)
-	if len(b.records) >= l.cfg.Batch || l.crowded(d.account) {
+	if len(b.records) >= l.cfg.Batch || l.halfFull(d.account) {
 		select {
 		case l.full <- struct{}{}:
 		default:
@@ -118,9 +118,9 @@ func (l *Log) Add(to *object.Logging, at time.Time, record []byte) {
 	}
 }
 
-// crowded reports whether the batches of an account are due because they fill half of what the account may hold. The
+// halfFull reports whether the batches of an account are due because they fill half of what the account may hold. The
 // caller holds l.mu.
-func (l *Log) crowded(account string) bool {
+func (l *Log) halfFull(account string) bool {
 	return account != "" && l.mu.bytes[account] >= l.cfg.Memory/4
 }
 
@@ -170,7 +170,7 @@ func (l *Log) deliver(ctx context.Context, least int) {
 	l.mu.Lock()
 	due := map[destination]*batch{}
 	for d, b := range l.mu.batches {
-		if len(b.records) >= least || l.crowded(d.account) {
+		if len(b.records) >= least || l.halfFull(d.account) {
 			due[d] = b
 		}
 	}
@@ -197,7 +197,7 @@ func (l *Log) deliver(ctx context.Context, least int) {
 				"source", b.to.Source.Bucket, "target", b.to.Target, "bytes",
 				len(b.records), "err", err)
 		}
-		l.memory.Give(d.account, int64(len(b.records)))
+		l.memory.Release(d.account, int64(len(b.records)))
 	}
 }
 

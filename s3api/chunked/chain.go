@@ -20,13 +20,13 @@ var (
 // chain verifies the signatures of chunks. Each signature covers the chunk and the previous signature, so chunks cannot
 // be changed, removed, repeated or reordered.
 type chain struct {
-	key   [32]byte
-	scope string // timestamp and credential scope, each on a line
-	prev  [64]byte
-	given [64]byte // signature in the header of the current chunk
-	data  hash.Hash
-	sum   [sha256.Size]byte
-	buf   []byte // the string to sign
+	key      [32]byte
+	scope    string // timestamp and credential scope, each on a line
+	prev     [64]byte
+	received [64]byte // signature in the header of the current chunk
+	data     hash.Hash
+	sum      [sha256.Size]byte
+	buf      []byte // the string to sign
 }
 
 func newChain(v *sigv4.Verified) *chain {
@@ -38,10 +38,10 @@ func newChain(v *sigv4.Verified) *chain {
 // begin parses the signature in a chunk header. extension is what follows the size.
 func (c *chain) begin(extension []byte) bool {
 	sig, ok := bytes.CutPrefix(extension, signatureName)
-	if !ok || len(sig) != len(c.given) {
+	if !ok || len(sig) != len(c.received) {
 		return false
 	}
-	copy(c.given[:], sig)
+	copy(c.received[:], sig)
 	c.data.Reset()
 	return true
 }
@@ -56,7 +56,7 @@ func (c *chain) end() error {
 	buf = append(buf, sigv4.EmptySHA256...)
 	buf = append(buf, '\n')
 	c.buf = hex.AppendEncode(buf, c.sum[:])
-	return c.check(c.buf, c.given[:])
+	return c.check(c.buf, c.received[:])
 }
 
 // endTrailer verifies the signature of the trailers. canonical has a line name:value for each.

@@ -12,12 +12,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/erasure"
 )
 
-// alone is the minimum size of a blob that gets pieces (repository files) of its own. These pieces do not depend on the
-// neighboring blobs, so they need not be written again after an interrupted backup.
-const alone = 4 << 20
+// minUnpackedSize is the minimum size of a blob that gets pieces (repository files) of its own. These pieces do not
+// depend on the neighboring blobs, so they need not be written again after an interrupted backup.
+const minUnpackedSize = 4 << 20
 
-// mostWaiting is the maximum number of index entries that wait for the hash of the current piece.
-const mostWaiting = 1 << 16
+// maxPendingEntries is the maximum number of index entries that wait for the hash of the current piece.
+const maxPendingEntries = 1 << 16
 
 // AddBodies adds the blobs of all devices, each once, in the order of their partitions. If a replica is damaged, the
 // replica on another device is used. Fragments are decoded, so a backup has whole blobs. A blob that cannot be read is
@@ -99,7 +99,7 @@ func (b *bodies) partitions(from, to blobref.Partition) error {
 // add adds one blob, given all of its replicas and fragments.
 func (b *bodies) add(copies []found) error {
 	ref := copies[0].ref.Blob()
-	old, err := b.before(ref)
+	old, err := b.previousEntry(ref)
 	if err != nil {
 		return err
 	}
@@ -120,8 +120,8 @@ func (b *bodies) add(copies []found) error {
 	return b.enter(Entry{Ref: ref, owner: owner, at: at})
 }
 
-// before returns the blob's entry in the previous backup, if all its pieces still exist.
-func (b *bodies) before(ref blobref.Ref) (*Entry, error) {
+// previousEntry returns the blob's entry in the previous backup, if all its pieces still exist.
+func (b *bodies) previousEntry(ref blobref.Ref) (*Entry, error) {
 	for !b.done {
 		if b.last == nil {
 			e, err := b.old.next(b.w.ctx)
@@ -163,7 +163,7 @@ func (b *bodies) read(copies []found) (at []location, owner int, err error) {
 	if err := w.pace(int(ref.Size) + 1); err != nil {
 		return nil, 0, err
 	}
-	if ref.Size >= alone {
+	if ref.Size >= minUnpackedSize {
 		if err := b.seal(); err != nil {
 			return nil, 0, err
 		}
@@ -177,7 +177,7 @@ func (b *bodies) read(copies []found) (at []location, owner int, err error) {
 		err = b.copy(copies, body)
 	}
 	switch {
-	case err == nil && ref.Size >= alone:
+	case err == nil && ref.Size >= minUnpackedSize:
 		return body.at, len(back), b.seal()
 	case err == nil:
 		return body.at, len(back), nil
@@ -241,7 +241,7 @@ func (b *bodies) seal() error {
 // enter adds an entry to the index.
 func (b *bodies) enter(e Entry) error {
 	b.open = append(b.open, e)
-	if !cuts(e.Ref.ID) {
+	if !endsChunk(e.Ref.ID) {
 		return nil
 	}
 	b.full = append(b.full, b.open)
@@ -250,7 +250,7 @@ func (b *bodies) enter(e Entry) error {
 	if b.buf == nil {
 		return b.flushIndex()
 	}
-	if b.waiting > mostWaiting {
+	if b.waiting > maxPendingEntries {
 		return b.seal()
 	}
 	return nil

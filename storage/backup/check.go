@@ -9,9 +9,9 @@ import (
 	"slices"
 )
 
-// need calls fn for each piece (content-addressed file) that a backup refers to, possibly more than once. length is the
-// minimum size that the index expects, or 0.
-func (r *Repository) need(ctx context.Context, m *Manifest, fn func(h Hash, length int64)) error {
+// eachPiece calls fn for each piece (content-addressed file) that a backup refers to, possibly more than once. length
+// is the minimum size that the index expects, or 0.
+func (r *Repository) eachPiece(ctx context.Context, m *Manifest, fn func(h Hash, length int64)) error {
 	for _, f := range m.Files {
 		for _, h := range f.Pieces {
 			fn(h, 0)
@@ -65,7 +65,7 @@ func (r *Repository) Verify(ctx context.Context, id string, pace func(context.Co
 			rep.Damage = append(rep.Damage, l.Err)
 			continue
 		}
-		err := r.need(ctx, l.Manifest, func(h Hash, length int64) {
+		err := r.eachPiece(ctx, l.Manifest, func(h Hash, length int64) {
 			u := uses[h]
 			if u == nil {
 				u = new(use)
@@ -190,7 +190,7 @@ func (r *Repository) Prune(ctx context.Context, keep func(Listed) bool) (_ *Prun
 		if l.Err != nil {
 			return nil, fmt.Errorf("%w: nothing was removed, because the files that it needs are unknown", l.Err)
 		}
-		if err := r.need(ctx, l.Manifest, func(h Hash, _ int64) { needed[h] = struct{}{} }); err != nil {
+		if err := r.eachPiece(ctx, l.Manifest, func(h Hash, _ int64) { needed[h] = struct{}{} }); err != nil {
 			return nil, fmt.Errorf("%w: nothing was removed, because the files that backup %s needs are unknown",
 				err, l.ID)
 		}

@@ -25,8 +25,8 @@ const (
 	indexMagic   = "AUBI"
 	indexVersion = 1
 
-	cutMask    = 1<<13 - 1 // applied to the last bits of an ID, so a chunk has 8192 entries on average
-	maxExtents = 1 << 10
+	boundaryMask = 1<<13 - 1 // applied to the last bits of an ID, so a chunk has 8192 entries on average
+	maxExtents   = 1 << 10
 )
 
 // location describes where a part of a blob is. The hash of the piece is known once the piece is complete.
@@ -53,8 +53,8 @@ func compare(a, b blobref.Ref) int {
 	return bytes.Compare(a.ID[:], b.ID[:])
 }
 
-// cuts reports whether a chunk ends after the blob.
-func cuts(id blobref.ID) bool { return binary.BigEndian.Uint16(id[14:])&cutMask == 0 }
+// endsChunk reports whether a chunk ends after the blob.
+func endsChunk(id blobref.ID) bool { return binary.BigEndian.Uint16(id[14:])&boundaryMask == 0 }
 
 func encodeChunk(entries []Entry) []byte {
 	var hashes, body []byte

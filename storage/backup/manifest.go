@@ -25,8 +25,8 @@ type Manifest struct {
 	Format  int       `json:"format"`
 	Created time.Time `json:"created"` // when the snapshot was taken
 	// Number orders the backups of a repository, even if the clock has jumped. It is 0 in backups of older releases.
-	Number  int64  `json:"number,omitempty"`
-	Program string `json:"program,omitempty"`
+	Number        int64  `json:"number,omitempty"`
+	BinaryVersion string `json:"program,omitempty"`
 	// Scheduled indicates that the server has made the backup by its schedule, and may remove it by that schedule.
 	Scheduled bool `json:"scheduled,omitempty"`
 	// Epoch is the number under which the server retains the external (tiered) data that the backup refers to.

@@ -47,7 +47,7 @@ func (s *Selection) Select(ctx context.Context, refs []blobref.Ref) error {
 		if _, wanted := s.entries[e.Ref.ID]; wanted {
 			e = new(*e) // so that the rest of its chunk can be freed
 			s.entries[e.Ref.ID] = e
-			if e.Ref.Size < alone {
+			if e.Ref.Size < minUnpackedSize {
 				small = append(small, e)
 			}
 		}

@@ -19,10 +19,10 @@ import (
 
 // Options are the options of a new backup.
 type Options struct {
-	Created time.Time       // when the snapshot was taken
-	Program string          // version of the binary
-	Server  json.RawMessage // stored unchanged in the manifest
-	Source  string          // see Manifest
+	Created       time.Time       // when the snapshot was taken
+	BinaryVersion string          // version of the binary
+	Server        json.RawMessage // stored unchanged in the manifest
+	Source        string          // see Manifest
 
 	Scheduled bool  // see Manifest
 	Epoch     int64 // see Manifest
@@ -106,7 +106,7 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 	w.uploads.SetLimit(uploads)
 	w.buffers.New = func() any { b := make([]byte, 0, pieceSize); return &b }
 	w.m = Manifest{
-		Format: formatVersion, Created: o.Created.UTC().Truncate(time.Millisecond), Program: o.Program,
+		Format: formatVersion, Created: o.Created.UTC().Truncate(time.Millisecond), BinaryVersion: o.BinaryVersion,
 		Server: o.Server, Source: o.Source, Number: last + 1, Scheduled: o.Scheduled, Epoch: o.Epoch,
 	}
 	return w, nil

@@ -122,9 +122,9 @@ func (x *index) compactable(s *segment) (dead float64, sparse bool) {
 	return 1 - float64(s.rec.live)/float64(max(s.rec.end-s.rec.holes-pageSize, 1)), s.rec.holes > 7*s.rec.live
 }
 
-// gainsByMoving reports whether compacting a segment would free space: its live bytes fit elsewhere, and no snapshot
+// worthCompacting reports whether compacting a segment would free space: its live bytes fit elsewhere, and no snapshot
 // has a hard link to its file.
-func (d *Device) gainsByMoving(s *segment, live int64) bool {
+func (d *Device) worthCompacting(s *segment, live int64) bool {
 	if h, err := d.handles.acquire(s.number); err == nil {
 		defer d.handles.put(h)
 		if links(h.file) > 1 {
@@ -141,7 +141,7 @@ func (d *Device) gainsByMoving(s *segment, live int64) bool {
 // compactSegment copies the live blobs of a segment and removes it.
 func (d *Device) compactSegment(ctx context.Context, s *segment, o CompactOptions, st *CompactStats) error {
 	if live := indexOf(d).liveIn(s); live > 0 {
-		if !d.gainsByMoving(s, live) {
+		if !d.worthCompacting(s, live) {
 			return nil
 		}
 		if err := d.moveLive(ctx, s, o, st); err != nil {
@@ -150,7 +150,7 @@ func (d *Device) compactSegment(ctx context.Context, s *segment, o CompactOption
 	}
 	if live := indexOf(d).liveIn(s); live > 0 {
 		// The remaining blobs could not be copied. Until their number changes, another attempt is useless.
-		return d.noteStuck(ctx, s, live, st)
+		return d.reportStuck(ctx, s, live, st)
 	}
 	if err := d.enter(); err != nil {
 		return err
@@ -208,7 +208,7 @@ func (m *mover) region(ctx context.Context, live region) error {
 	d, p := m.d, live.place
 	r, err := d.find(live.ref(p.size))
 	if errors.Is(err, ErrNotFound) || errors.As(err, new(*CorruptError)) {
-		return nil // deleted in the meantime, or noteStuck reports the blob
+		return nil // deleted in the meantime, or reportStuck reports the blob
 	}
 	if err != nil {
 		return err
@@ -216,7 +216,7 @@ func (m *mover) region(ctx context.Context, live region) error {
 	defer r.Close()
 	head, fl := r.header()
 	if r.place != p || fl != nil {
-		return nil // the blob has moved, or is corrupt and noteStuck reports it
+		return nil // the blob has moved, or is corrupt and reportStuck reports it
 	}
 	if m.o.Limit != nil {
 		if err := m.o.Limit(ctx, int(p.region())); err != nil {
@@ -240,7 +240,7 @@ func (m *mover) region(ctx context.Context, live region) error {
 		w.Abort()
 		var ce *CorruptError
 		if errors.As(err, &ce) {
-			return nil // noteStuck reports the blob
+			return nil // reportStuck reports the blob
 		}
 		return err
 	}
@@ -303,8 +303,8 @@ func (m *mover) abort() {
 	m.writers, m.bytes = m.writers[:0], 0
 }
 
-// noteStuck reports the live blobs of a segment that could not be copied.
-func (d *Device) noteStuck(ctx context.Context, s *segment, live int64, st *CompactStats) error {
+// reportStuck reports the live blobs of a segment that could not be copied.
+func (d *Device) reportStuck(ctx context.Context, s *segment, live int64, st *CompactStats) error {
 	var refs []blobref.Ref
 	if err := d.eachLive(ctx, s, func(r region) error {
 		refs = append(refs, r.ref(r.place.size))

@@ -55,8 +55,8 @@ type Device struct {
 	// removals is read-locked to delete blobs or segment files, and locked by a Hold.
 	removals lock.RWMutex
 
-	// life is read-locked during all writes, and locked by Close.
-	life struct {
+	// closeMu is read-locked during all writes, and locked by Close.
+	closeMu struct {
 		sync.RWMutex
 		closed bool
 	}
@@ -115,11 +115,11 @@ func Open(ctx context.Context, o Options) (*Device, error) {
 		d.opts.FS = d.fs
 		go d.watch()
 	}
-	d.life.Lock() // keeps the probes out
+	d.closeMu.Lock() // keeps the probes out
 	discard := func() {
-		d.life.closed = true
+		d.closeMu.closed = true
 		d.release()
-		d.life.Unlock()
+		d.closeMu.Unlock()
 	}
 	if err := d.run(changing, func() error { return d.open(ctx) }, discard); err != nil {
 		if errors.Is(err, ErrHung) {
@@ -129,7 +129,7 @@ func Open(ctx context.Context, o Options) (*Device, error) {
 		}
 		return nil, fmt.Errorf("blob: open device %d in %s: %w", o.Device, o.Dir, err)
 	}
-	d.life.Unlock()
+	d.closeMu.Unlock()
 	u := d.Usage()
 	d.log.Info("blob device open", "dir", o.Dir, "blobs", u.Blobs, "segments", u.Segments, "missing", u.Missing, "took",
 		time.Since(start))
@@ -202,15 +202,15 @@ func (d *Device) nonce() uint64 {
 
 // enter must be called before every write. Unless it returns an error, the caller must call leave.
 func (d *Device) enter() error {
-	d.life.RLock()
-	if d.life.closed {
-		d.life.RUnlock()
+	d.closeMu.RLock()
+	if d.closeMu.closed {
+		d.closeMu.RUnlock()
 		return ErrClosed
 	}
 	return nil
 }
 
-func (d *Device) leave() { d.life.RUnlock() }
+func (d *Device) leave() { d.closeMu.RUnlock() }
 
 // failed returns the error after which the device refuses writes; nil if it accepts them.
 func (d *Device) failed() error {
@@ -272,12 +272,12 @@ func (d *Device) Close() error {
 }
 
 func (d *Device) close() error {
-	d.life.Lock()
-	defer d.life.Unlock()
-	if d.life.closed {
+	d.closeMu.Lock()
+	defer d.closeMu.Unlock()
+	if d.closeMu.closed {
 		return nil
 	}
-	d.life.closed = true
+	d.closeMu.closed = true
 	var err error
 	if d.failed() == nil {
 		err = indexOf(d).sync()

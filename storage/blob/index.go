@@ -177,7 +177,7 @@ func (x *index) clearTombs(b *pebble.Batch, s *segment) error {
 			kept = append(kept, off)
 			continue
 		}
-		if err := b.Delete(pageKey(keyTomb, s.number, off), nil); err != nil {
+		if err := b.Delete(pageKey(keyTombstone, s.number, off), nil); err != nil {
 			return err
 		}
 	}
@@ -222,7 +222,7 @@ func (x *index) forget(s *segment) error {
 	b := x.db.NewBatch()
 	defer b.Close()
 	err := b.Delete(segmentKey(s.number), nil)
-	for _, prefix := range []byte{keyHole, keyQuarantined, keyTomb} {
+	for _, prefix := range []byte{keyHole, keyQuarantined, keyTombstone} {
 		if err == nil {
 			err = b.DeleteRange(pageKey(prefix, s.number, 0), segmentUpper(prefix, s.number), nil)
 		}
@@ -420,7 +420,7 @@ func (x *index) fillRemoval(b *pebble.Batch, segs func(uint32) *segment, rs []re
 		touched[s] = struct{}{}
 		if p.off >= s.rec.watermark {
 			s.tombs = append(s.tombs, p.off)
-			if err := b.Set(pageKey(keyTomb, p.segment, p.off), nil, nil); err != nil {
+			if err := b.Set(pageKey(keyTombstone, p.segment, p.off), nil, nil); err != nil {
 				return 0, err
 			}
 		}

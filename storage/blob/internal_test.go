@@ -89,7 +89,7 @@ func FuzzDecodeIndex(f *testing.F) {
 	f.Add(segmentRecord{
 		state: stateSealed, class: large, nonce: 9, watermark: 8192, end: 8192, live: 4096, blobs: 1,
 	}.append(nil))
-	f.Add(pageKey(keyTomb, 3, 8192))
+	f.Add(pageKey(keyTombstone, 3, 8192))
 	k := name{3, blobref.ID{4}, blobref.Fragment{Code: blobref.Code{Data: 2, Parity: 1}}}.key()
 	f.Add(k[:])
 	f.Fuzz(func(t *testing.T, p []byte) {
@@ -103,7 +103,7 @@ func FuzzDecodeIndex(f *testing.F) {
 		if v, err := decodeSegmentRecord(p); err == nil && !bytes.Equal(v.append(nil), p) {
 			t.Errorf("segment record %x became %x", p, v.append(nil))
 		}
-		if n, off, err := decodePageKey(keyTomb, p); err == nil && !bytes.Equal(pageKey(keyTomb, n, off), p) {
+		if n, off, err := decodePageKey(keyTombstone, p); err == nil && !bytes.Equal(pageKey(keyTombstone, n, off), p) {
 			t.Errorf("page key %x", p)
 		}
 		if n, err := decodeBlobKey(p); err == nil {

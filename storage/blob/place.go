@@ -25,7 +25,7 @@ const (
 	keyRegion      = 'p'
 	keyQuarantined = 'q'
 	keySegment     = 's'
-	keyTomb        = 't'
+	keyTombstone   = 't'
 
 	blobKeyLen    = 1 + 4 + 16
 	recordVersion = 1

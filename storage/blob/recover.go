@@ -207,7 +207,7 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 // loadRecords reads the segment records and tombstones.
 func (d *Device) loadRecords() error {
 	it, err := indexOf(d).db.NewIter(&pebble.IterOptions{
-		LowerBound: []byte{keySegment}, UpperBound: []byte{keyTomb + 1},
+		LowerBound: []byte{keySegment}, UpperBound: []byte{keyTombstone + 1},
 	})
 	if err != nil {
 		return err
@@ -215,8 +215,8 @@ func (d *Device) loadRecords() error {
 	defer it.Close()
 	for ok := it.First(); ok; ok = it.Next() {
 		k := it.Key()
-		if k[0] == keyTomb {
-			n, off, err := decodePageKey(keyTomb, k)
+		if k[0] == keyTombstone {
+			n, off, err := decodePageKey(keyTombstone, k)
 			if err != nil {
 				return err
 			}

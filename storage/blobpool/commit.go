@@ -77,7 +77,7 @@ func (c *commitment) finish(r *replica) {
 	defer r.done()
 	p := c.w.p
 	if r.err != nil {
-		p.note(r.d, r.err)
+		p.recordError(r.d, r.err)
 		r.w.Abort()
 	}
 	c.mu.Lock()
@@ -90,7 +90,7 @@ func (c *commitment) finish(r *replica) {
 	}
 	if before == undecided {
 		switch {
-		case len(c.durable) >= c.w.quorum && c.w.view.apart(c.durable):
+		case len(c.durable) >= c.w.quorum && c.w.view.onEnoughNodes(c.durable):
 			c.state = won
 		case len(c.durable)+c.pending < c.w.quorum, c.pending == 0:
 			c.state = lost
@@ -144,7 +144,7 @@ func (c *commitment) remove(rs []*replica) {
 			continue
 		}
 		if err := r.d.dev.Delete(context.Background(), c.w.ref); err != nil {
-			c.w.p.note(r.d, err)
+			c.w.p.recordError(r.d, err)
 		}
 		r.d.release()
 	}

@@ -42,7 +42,7 @@ func (p *Pool) Delete(ctx context.Context, refs ...blobref.Ref) error {
 		if errs[i] == nil {
 			continue
 		}
-		p.note(d, errs[i])
+		p.recordError(d, errs[i])
 		if rd, ok := v.ring.Device(d.id); !ok || rd.State == ring.Failed {
 			continue
 		}

@@ -116,7 +116,7 @@ func (f *fanout) run(l *lane) {
 		l.r.d.stalls.Add(-1)
 	}
 	if f.finish == nil {
-		f.w.p.note(l.r.d, err)
+		f.w.p.recordError(l.r.d, err)
 		l.r.w.Abort()
 		l.r.done()
 		return
@@ -233,7 +233,7 @@ func (f *fanout) send(l *lane, c *chunk) bool {
 	case <-t.C:
 		l.stalled = true
 		l.r.d.stalls.Add(1)
-		f.w.p.note(l.r.d, errStalled)
+		f.w.p.recordError(l.r.d, errStalled)
 		return false
 	}
 }

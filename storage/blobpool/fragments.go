@@ -33,7 +33,7 @@ func (w *Writer) startFragments(ctx context.Context, v *view) bool {
 		all := append(slices.Collect(v.ring.Handoffs(p)), v.ring.Devices(p)...)
 		handoff := slices.IndexFunc(all, func(id blobref.DeviceID) bool {
 			d, _ := v.ring.Device(id)
-			return d.Takes() && v.ring.Fits(id, ids) && takes(id)
+			return d.AcceptsData() && v.ring.Fits(id, ids) && takes(id)
 		})
 		if handoff < 0 {
 			w.abandon()

@@ -37,7 +37,7 @@ type period struct{ end atomic.Pointer[time.Time] }
 
 func (p *period) begin(length time.Duration) { p.end.Store(new(time.Now().Add(length))) }
 
-func (p *period) lasts() bool {
+func (p *period) active() bool {
 	end := p.end.Load()
 	return end != nil && time.Until(*end) > 0
 }
@@ -105,9 +105,9 @@ func (d *device) health() Health {
 		return Broken
 	case d.stalls.Load() > 0, d.local != nil && d.local.Err() != nil:
 		return Suspect
-	case d.suspect.lasts():
+	case d.suspect.active():
 		return Suspect
-	case d.full.lasts():
+	case d.full.active():
 		return Full
 	}
 	return Healthy
@@ -129,8 +129,8 @@ func (p *Pool) MarkHealthy(id blobref.DeviceID) {
 	}
 }
 
-// note updates the health of a device after an error.
-func (p *Pool) note(d *device, err error) {
+// recordError updates the health of a device after an error.
+func (p *Pool) recordError(d *device, err error) {
 	var ce *blob.CorruptError
 	switch {
 	case err == nil, errors.Is(err, blob.ErrNotFound), errors.Is(err, blob.ErrSize), errors.Is(err, blob.ErrExists),

@@ -93,8 +93,8 @@ func (v *view) node(id blobref.DeviceID) string {
 	return d.Node
 }
 
-// apart reports whether the replicas are on as many different nodes as a write needs.
-func (v *view) apart(rs []*replica) bool {
+// onEnoughNodes reports whether the replicas are on as many different nodes as a write needs.
+func (v *view) onEnoughNodes(rs []*replica) bool {
 	return !v.spread || slices.ContainsFunc(rs, func(r *replica) bool { return v.node(r.d.id) != v.node(rs[0].d.id) })
 }
 

@@ -133,7 +133,7 @@ func (p *Pool) writeTo(
 		return done, errors.Join(failed, err)
 	}
 	w.fan.commit(ctx, func(r *replica) {
-		p.note(r.d, r.err)
+		p.recordError(r.d, r.err)
 		r.w.Abort()
 		r.done()
 	})

@@ -62,7 +62,7 @@ func (p *Pool) measureNear() {
 // more than its share is not preferred, so a node that gets all requests does not fill up first.
 func nearDevices(usage []DeviceUsage, local []blobref.DeviceID) (near []blobref.DeviceID) {
 	const tolerance, lag = 1.02, 16 << 20 // the metrics of other nodes are some seconds old
-	usage = slices.DeleteFunc(usage, func(u DeviceUsage) bool { return !u.Device.Takes() || u.Health != Healthy })
+	usage = slices.DeleteFunc(usage, func(u DeviceUsage) bool { return !u.Device.AcceptsData() || u.Health != Healthy })
 	var bytes, weight float64
 	for _, u := range usage {
 		bytes, weight = bytes+float64(u.Blob.Live), weight+u.Device.Weight

@@ -24,7 +24,7 @@ func (r *Reader) next(ctx context.Context) error {
 		}
 		// If something was moved in the meantime, the blob may now be on devices that did not have it before.
 		if moves == r.p.moves.Load() && v == r.p.view.Load() {
-			return r.nowhere(v)
+			return r.noGoodCopyError(v)
 		}
 	}
 }
@@ -124,8 +124,8 @@ func (r *Reader) newDecoder(v *view, fragments Locations) *erasure.Decoder {
 	return r.p.codec.NewDecoder(sources)
 }
 
-// nowhere returns the error if the devices have neither a good replica nor enough good fragments.
-func (r *Reader) nowhere(v *view) error {
+// noGoodCopyError returns the error if the devices have neither a good replica nor enough good fragments.
+func (r *Reader) noGoodCopyError(v *view) error {
 	for _, rd := range v.ring.All() {
 		if v.device(rd.ID) == nil {
 			r.down = fmt.Errorf("device %d is not attached", rd.ID)
@@ -165,7 +165,7 @@ func (r *Reader) try(ctx context.Context, d *device) bool {
 func (r *Reader) fault(d *device, ref blobref.Ref, err error) {
 	r.faults.Lock()
 	defer r.faults.Unlock()
-	r.p.note(d, err)
+	r.p.recordError(d, err)
 	switch _, corrupt := errors.AsType[*blob.CorruptError](err); {
 	case errors.Is(err, blob.ErrNotFound):
 		if !slices.Contains(r.missing, d.id) {

@@ -124,14 +124,14 @@ func (w *Writer) start(ctx context.Context, v *view) error {
 			}
 		}
 	}
-	if len(w.replicas) > 0 && !v.apart(w.replicas) { // add a replica on another node
+	if len(w.replicas) > 0 && !v.onEnoughNodes(w.replicas) { // add a replica on another node
 		for _, id := range slices.AppendSeq(slices.Clone(primaries), v.ring.Handoffs(w.ref.Partition)) {
-			if !v.apart(w.replicas) && v.node(id) != v.node(w.replicas[0].d.id) {
+			if !v.onEnoughNodes(w.replicas) && v.node(id) != v.node(w.replicas[0].d.id) {
 				try(id, true)
 			}
 		}
 	}
-	if len(w.replicas) >= w.quorum && v.apart(w.replicas) {
+	if len(w.replicas) >= w.quorum && v.onEnoughNodes(w.replicas) {
 		return nil
 	}
 	n := len(w.replicas)
@@ -149,7 +149,7 @@ func (w *Writer) open(ctx context.Context, d *device, ref blobref.Ref) error {
 	if err != nil {
 		d.writing.Add(-1)
 		d.release()
-		w.p.note(d, err)
+		w.p.recordError(d, err)
 		return err
 	}
 	r := &w.one
@@ -228,7 +228,7 @@ func (w *Writer) Write(b []byte) (int, error) {
 		}
 		if _, r.err = r.w.Write(b); r.err != nil {
 			r.w.Abort()
-			w.p.note(r.d, r.err)
+			w.p.recordError(r.d, r.err)
 			continue
 		}
 		left++
@@ -265,7 +265,7 @@ func (w *Writer) Commit(ctx context.Context) error {
 		r := w.replicas[0]
 		if r.err == nil {
 			r.err = r.w.Commit(ctx)
-			w.p.note(r.d, r.err)
+			w.p.recordError(r.d, r.err)
 		}
 		r.w.Abort() // does nothing after a commit
 		r.done()

@@ -25,14 +25,14 @@ func (g *Guard) sample() Sample {
 	return Sample{wall, ahead.Abs() > Tolerance, g.confirmed}
 }
 
-func (s Sample) vouchesFor(wall time.Time) bool {
+func (s Sample) confirms(wall time.Time) bool {
 	return !s.Jumped && s.Wall.Sub(wall).Abs() <= Tolerance
 }
 
 // support returns how many samples agree with a time, and whether the operator has confirmed one of those.
 func support(samples []Sample, wall time.Time) (witnesses int, confirmed bool) {
 	for _, s := range samples {
-		if s.vouchesFor(wall) {
+		if s.confirms(wall) {
 			witnesses, confirmed = witnesses+1, confirmed || s.Confirmed
 		}
 	}

@@ -1,5 +1,5 @@
 // Package clock detects clock skew and clock jumps. A wrong clock could expire objects or Object Lock retention early,
-// which cannot be undone. So expiration is paused while the clock is untrusted (see kv.Time.Doubt).
+// which cannot be undone. So expiration is paused while the clock is untrusted (see kv.Time.Untrusted).
 //
 // A [Guard] keeps a "steady time", which advances with the monotonic clock and is saved in the metadata store. A wall
 // clock that differs from the steady time has jumped. Nodes also compare their clocks. Only a node whose clock has not
@@ -32,8 +32,8 @@ import (
 const (
 	// Tolerance is the largest clock jump, and the largest skew between two nodes, at which a clock stays trusted.
 	Tolerance = 5 * time.Minute
-	// MaxStop is the longest server downtime after which the clock is still trusted.
-	MaxStop = 7 * 24 * time.Hour
+	// MaxDowntime is the longest server downtime after which the clock is still trusted.
+	MaxDowntime = 7 * 24 * time.Hour
 
 	// slew limits how fast the steady time catches up with a tolerated jump: by 1/slew of the elapsed time. Many small
 	// jumps therefore add up and are detected.
@@ -56,10 +56,11 @@ var (
 type Config struct {
 	Store kv.Store
 	Node  string // id of this server
-	// Ask returns the results of Guard.Sample of the other nodes that respond, and the number of all other nodes.
-	Ask     func(context.Context) (samples []Sample, others int)
-	Machine Machine
-	Logger  *slog.Logger
+	// SamplePeers returns the results of Guard.Sample of the other nodes that respond, and the number of all other
+	// nodes.
+	SamplePeers func(context.Context) (samples []Sample, others int)
+	Machine     Machine
+	Logger      *slog.Logger
 }
 
 // Guard watches the clock of one server. It is safe for concurrent use.
@@ -94,7 +95,7 @@ func Open(ctx context.Context, cfg Config) (*Guard, error) {
 func (g *Guard) Run(ctx context.Context) {
 	for others := 0; ; others = g.Check(ctx) {
 		pause := 5 * time.Second
-		if g.Time().Doubt != nil {
+		if g.Time().Untrusted != nil {
 			pause = time.Second / 2
 		}
 		select {
@@ -118,7 +119,7 @@ func (g *Guard) Time() kv.Time {
 	defer g.mu.RUnlock()
 	wall, steady, ahead := g.read()
 	t := kv.TrustedTime(wall)
-	t.Doubt, t.Corrected = g.verdict, g.corrected
+	t.Untrusted, t.Corrected = g.verdict, g.corrected
 	switch {
 	case errors.Is(g.verdict, ErrOutvoted): // the steady time agrees with the majority
 		t.Steady, t.Latest = steady, steady
@@ -128,9 +129,9 @@ func (g *Guard) Time() kv.Time {
 		t.Steady, t.Latest = steady, steady
 	}
 	if ahead.Abs() > Tolerance && !errors.Is(g.verdict, ErrOutvoted) {
-		t.Doubt = ErrJumped
+		t.Untrusted = ErrJumped
 	}
-	if t.Doubt != nil {
+	if t.Untrusted != nil {
 		t.Earliest, t.Lagging = time.Time{}, g.lagging
 	}
 	return t
@@ -138,19 +139,19 @@ func (g *Guard) Time() kv.Time {
 
 // Status describes an untrusted clock. The JSON names are part of the wire format between nodes.
 type Status struct {
-	Doubt    string    `json:"doubt,omitempty"` // completes "the clock"; empty if the clock is trusted
-	Outvoted bool      `json:"outvoted,omitempty"`
-	Wall     time.Time `json:"wall,omitzero"`
-	Expected time.Time `json:"expected,omitzero"`
+	Untrusted string    `json:"doubt,omitempty"` // completes "the clock"; empty if the clock is trusted
+	Outvoted  bool      `json:"outvoted,omitempty"`
+	Wall      time.Time `json:"wall,omitzero"`
+	Expected  time.Time `json:"expected,omitzero"`
 }
 
 // Status returns the state of the clock for the operator.
 func (g *Guard) Status() Status {
 	t := g.Time()
 	wall, monotonic := g.cfg.Machine.Clocks()
-	s := Status{Outvoted: errors.Is(t.Doubt, ErrOutvoted), Wall: wall.UTC(), Expected: t.Steady.UTC()}
-	if t.Doubt != nil && (!errors.Is(t.Doubt, ErrNotCompared) || monotonic-g.opened > firstComparison) {
-		s.Doubt = t.Doubt.Error()
+	s := Status{Outvoted: errors.Is(t.Untrusted, ErrOutvoted), Wall: wall.UTC(), Expected: t.Steady.UTC()}
+	if t.Untrusted != nil && (!errors.Is(t.Untrusted, ErrNotCompared) || monotonic-g.opened > firstComparison) {
+		s.Untrusted = t.Untrusted.Error()
 	}
 	return s
 }
@@ -160,15 +161,15 @@ func (g *Guard) Status() Status {
 func (g *Guard) Check(ctx context.Context) int {
 	g.checking.Lock()
 	defer g.checking.Unlock()
-	samples, others := g.cfg.Ask(ctx)
+	samples, others := g.cfg.SamplePeers(ctx)
 	g.mu.Lock()
 	g.advance()
 	g.compare(samples, others)
 	g.mu.Unlock()
-	if s := g.Status(); s.Doubt != "" && !g.logged {
-		g.cfg.Logger.Error("the clock "+s.Doubt+"; automatic expiration is paused", "expected", s.Expected)
+	if s := g.Status(); s.Untrusted != "" && !g.logged {
+		g.cfg.Logger.Error("the clock "+s.Untrusted+"; automatic expiration is paused", "expected", s.Expected)
 		g.logged = true
-	} else if s.Doubt == "" && g.logged {
+	} else if s.Untrusted == "" && g.logged {
 		g.cfg.Logger.Info("the clock is trusted again")
 		g.logged = false
 	}
@@ -182,7 +183,7 @@ func (g *Guard) Check(ctx context.Context) int {
 func (g *Guard) advance() {
 	now := readUptime(g.cfg.Machine)
 	passed := now.monotonic - g.checked.monotonic
-	if asleep := now.sinceBoot - g.checked.sinceBoot - passed; noise < asleep && asleep <= MaxStop {
+	if asleep := now.sinceBoot - g.checked.sinceBoot - passed; noise < asleep && asleep <= MaxDowntime {
 		g.origin = g.origin.Add(asleep)
 	}
 	g.checked = now
@@ -194,7 +195,7 @@ func (g *Guard) advance() {
 	}
 }
 
-func plausibleStop(d time.Duration) bool { return -Tolerance <= d && d <= MaxStop }
+func plausibleStop(d time.Duration) bool { return -Tolerance <= d && d <= MaxDowntime }
 
 // correct sets the steady time. The caller has the lock mu.
 func (g *Guard) correct(to time.Time) {
@@ -214,7 +215,7 @@ func (g *Guard) Confirm(ctx context.Context) error {
 	g.Check(ctx)
 	g.checking.Lock()
 	defer g.checking.Unlock()
-	if doubt := g.Time().Doubt; doubt == nil || errors.Is(doubt, ErrOutvoted) {
+	if doubt := g.Time().Untrusted; doubt == nil || errors.Is(doubt, ErrOutvoted) {
 		return doubt
 	}
 	g.mu.Lock()

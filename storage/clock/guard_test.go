@@ -49,7 +49,7 @@ func (n *node) ask(context.Context) (samples []clock.Sample, others int) {
 func (n *node) restart() {
 	n.started, n.down = n.r.now, false
 	n.Guard = testutil.MustGet(clock.Open(n.r.Context(), clock.Config{
-		Store: n.r.store, Node: n.id, Ask: n.ask, Machine: n, Logger: slog.New(slog.DiscardHandler),
+		Store: n.r.store, Node: n.id, SamplePeers: n.ask, Machine: n, Logger: slog.New(slog.DiscardHandler),
 	}))(n.r)
 }
 
@@ -85,7 +85,7 @@ func (r *region) want(when string, doubts ...error) {
 		}
 	}
 	for i, want := range doubts {
-		if got := r.nodes[i].Time().Doubt; !errors.Is(got, want) {
+		if got := r.nodes[i].Time().Untrusted; !errors.Is(got, want) {
 			r.Fatalf("%s, the doubt of node %d is %v, want %v", when, i, got, want)
 		}
 	}

@@ -25,11 +25,11 @@ func (s *Store) GuardClock(
 ) (*clock.Guard, error) {
 	g, err := clock.Open(ctx, clock.Config{
 		Store: s, Node: id, Machine: machine, Logger: log,
-		Ask: func(ctx context.Context) ([]clock.Sample, int) {
-			if s.Alone() {
+		SamplePeers: func(ctx context.Context) ([]clock.Sample, int) {
+			if s.Standalone() {
 				return nil, 0
 			}
-			return node().askClocks(ctx)
+			return node().sampleClocks(ctx)
 		},
 	})
 	s.clock.Store(g)
@@ -45,8 +45,8 @@ func (s *Store) Time() kv.Time {
 		return g.Time()
 	}
 	t := kv.TrustedTime(time.Now())
-	if !s.Alone() {
-		t.Doubt, t.Earliest = clock.ErrNotCompared, time.Time{}
+	if !s.Standalone() {
+		t.Untrusted, t.Earliest = clock.ErrNotCompared, time.Time{}
 	}
 	return t
 }
@@ -58,12 +58,12 @@ func (n *Node) serveClock(context.Context, *peer.Conn, []byte) ([]byte, error) {
 	return nil, errors.New("the node is starting")
 }
 
-func (n *Node) askClocks(ctx context.Context) (samples []clock.Sample, others int) {
+func (n *Node) sampleClocks(ctx context.Context) (samples []clock.Sample, others int) {
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var asking sync.WaitGroup
-	for _, m := range n.Roster().Storing() {
+	for _, m := range n.Roster().StorageNodes() {
 		if m.ID == n.ID() || m.State == Joining {
 			continue
 		}

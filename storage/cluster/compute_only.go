@@ -52,9 +52,9 @@ type servers struct {
 	Nodes    []NodeInfo `json:"members"`
 }
 
-// TellServers tells a compute-only node the current storage nodes, because all nodes that it knows may have been
-// replaced, or have moved.
-func (n *Node) TellServers(ctx context.Context, id string) error {
+// AnnounceStorageNodes tells a compute-only node the current storage nodes, because all nodes that it knows may have
+// been replaced, or have moved.
+func (n *Node) AnnounceStorageNodes(ctx context.Context, id string) error {
 	_, err := n.Call(ctx, id, methodServers, n.serversRequest())
 	return err
 }
@@ -62,7 +62,7 @@ func (n *Node) TellServers(ctx context.Context, id string) error {
 func (n *Node) serversRequest() []byte {
 	n.refreshing.Lock()
 	defer n.refreshing.Unlock()
-	request, _ := json.Marshal(servers{n.revision, n.Roster().Storing()}) // cannot fail
+	request, _ := json.Marshal(servers{n.revision, n.Roster().StorageNodes()}) // cannot fail
 	return request
 }
 
@@ -101,8 +101,8 @@ func (n *Node) followShare(ctx context.Context) error {
 	}
 }
 
-// followRoster copies the roster now, and whenever it changes.
-func (n *Node) followRoster(ctx context.Context) error {
+// watchRoster copies the roster now, and whenever it changes.
+func (n *Node) watchRoster(ctx context.Context) error {
 	sub := &kv.Subscription{Store: n.store, Logger: n.cfg.Logger, Cache: true, List: n.copyRoster}
 	sub.Apply = func(ctx context.Context, ev kv.Event) error {
 		if !slices.ContainsFunc(ev.Puts, func(p kv.KV) bool { return string(p.Key) == rosterRow }) {
@@ -113,14 +113,14 @@ func (n *Node) followRoster(ctx context.Context) error {
 	if err := sub.Start(ctx); err != nil {
 		return err
 	}
-	n.tasks.Go(func() { sub.Run(n.life) })
+	n.tasks.Go(func() { sub.Run(n.lifetime) })
 	return nil
 }
 
 // copyRoster adopts and saves the current roster. If the node has a local store, the roster is also written there,
 // without the restricted nodes, because an older release reads the nodes and the version there.
 func (n *Node) copyRoster(ctx context.Context) error {
-	if err := n.lookUp(ctx); err != nil {
+	if err := n.lookup(ctx); err != nil {
 		return err
 	}
 	n.refreshing.Lock()
@@ -141,8 +141,8 @@ func (n *Node) copyRoster(ctx context.Context) error {
 	return nil
 }
 
-func (r *Roster) storingIDs() (ids []string) {
-	for _, m := range r.Storing() {
+func (r *Roster) storageNodeIDs() (ids []string) {
+	for _, m := range r.StorageNodes() {
 		ids = append(ids, m.ID)
 	}
 	return ids
@@ -156,7 +156,7 @@ func (r *Roster) pings(self NodeInfo) map[string]peer.Pings {
 		case r.HasOwnRow(m):
 		case m.ComputeOnly && self.ComputeOnly:
 			by[m.ID] = peer.WhileUsed
-		case r.HasOwnRow(self) && len(r.storing) == 1:
+		case r.HasOwnRow(self) && len(r.storageNodes) == 1:
 			by[m.ID] = peer.Tolerantly
 		case r.HasOwnRow(self):
 			by[m.ID] = peer.AfterSilence

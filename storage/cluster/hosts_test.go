@@ -19,7 +19,7 @@ const methodTest peer.Method = 200
 // admit adds a node to the roster as a join does.
 func (c *testCluster) admit(m NodeInfo) error {
 	m.State = Joining
-	return changePart(c.t.Context(), c.running["a"].store, func(s *stored) { s.readAround(m) },
+	return changePart(c.t.Context(), c.running["a"].store, func(s *rosterRows) { s.readRelated(m) },
 		func(r *Roster) error { return r.put(m) })
 }
 
@@ -27,7 +27,7 @@ func (c *testCluster) addRestricted(ids ...string) {
 	for _, id := range ids {
 		c.check("admit "+id, c.admit(describe(id)))
 		time.Sleep(time.Second)
-		c.upgrade(kv.ProgramVersion, id)
+		c.upgrade(kv.BinaryVersion, id)
 	}
 }
 
@@ -70,7 +70,7 @@ func (c *testCluster) getsNarrowedRow(id string) bool {
 }
 
 func TestRestrictedNodesAreKnownOnDemand(t *testing.T) {
-	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
+	withCluster(t, kv.BinaryVersion, func(c *testCluster) {
 		c.addRestricted("r1", "r2", "r3")
 		if c.getsNarrowedRow("r1") {
 			t.Error("a row that is withheld has reached a restricted node")
@@ -86,12 +86,12 @@ func TestRestrictedNodesAreKnownOnDemand(t *testing.T) {
 		}
 		c.check("calls of strangers", errors.Join(c.call("r1", "r2"), c.call("r2", "r1"), c.call("b", "r3")))
 
-		c.net.Cut(func(from, to string) bool { return from == "r1" || to == "r1" })
+		c.net.Partition(func(from, to string) bool { return from == "r1" || to == "r1" })
 		c.wantUp("while it is cut off", "r1", false)
-		c.net.Cut(nil)
+		c.net.Partition(nil)
 		c.wantUp("after its return", "r1", true)
 
-		c.check("look up a node", c.running["r1"].lookUp(c.t.Context(), "r3"))
+		c.check("look up a node", c.running["r1"].lookup(c.t.Context(), "r3"))
 		c.check("remove a node", ChangeRoster(c.t.Context(), c.running["a"].store, func(r *Roster) error {
 			r.Find("r1").State = Removed
 			return nil
@@ -104,15 +104,15 @@ func TestRestrictedNodesAreKnownOnDemand(t *testing.T) {
 		}
 
 		server := c.running["r2"].store.remote.Load().Server()
-		c.net.Cut(func(from, to string) bool { return from == server || to == server })
+		c.net.Partition(func(from, to string) bool { return from == server || to == server })
 		time.Sleep(6 * time.Second)
 		c.check("read while the server hangs", c.running["r2"].Check(c.t.Context()))
-		c.net.Cut(nil)
+		c.net.Partition(nil)
 	})
 }
 
 func TestConcurrentAdmissionsLeaveTheCommonPartUnchanged(t *testing.T) {
-	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
+	withCluster(t, kv.BinaryVersion, func(c *testCluster) {
 		a, ctx := c.running["a"], c.t.Context()
 		_, before, err := readRoster(ctx, a.store, nil)
 		c.check("read the roster", err)
@@ -131,7 +131,7 @@ func TestConcurrentAdmissionsLeaveTheCommonPartUnchanged(t *testing.T) {
 			})
 		}
 		all.Wait()
-		r, after, err := readRoster(ctx, a.store, (*stored).readAll)
+		r, after, err := readRoster(ctx, a.store, (*rosterRows).readAll)
 		c.check("read the roster", err)
 		names := map[string]bool{}
 		for _, m := range r.Nodes {

@@ -23,7 +23,7 @@ func (c *testCluster) callAs(id, keyOf string) error {
 }
 
 func TestSecretAdmitsNoNode(t *testing.T) {
-	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
+	withCluster(t, kv.BinaryVersion, func(c *testCluster) {
 		c.stop("c")
 		c.check("call with the key of the node", c.callAs("c", "c"))
 		for id, keyOf := range map[string]string{"c": "thief", "unknown": "c"} {
@@ -35,8 +35,8 @@ func TestSecretAdmitsNoNode(t *testing.T) {
 }
 
 func TestUnknownNodeDoesNotAddItself(t *testing.T) {
-	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
-		n, err := c.listen("ghost", kv.ProgramVersion, false)
+	withCluster(t, kv.BinaryVersion, func(c *testCluster) {
+		n, err := c.listen("ghost", kv.BinaryVersion, false)
 		c.check("open the node", err)
 		n.cfg.Self.ComputeOnly = true
 		if err = n.Resume(c.t.Context(), map[string]string{"a": "a"}); err == nil {
@@ -51,13 +51,13 @@ func TestUnknownNodeDoesNotAddItself(t *testing.T) {
 
 func TestTokenAdmitsOneKeyUntilItIsRevoked(t *testing.T) {
 	token := Token{secret: []byte("secret")}
-	r := &Roster{Version: kv.ProgramVersion, Invitations: []invitation{
+	r := &Roster{Version: kv.BinaryVersion, Invitations: []invitation{
 		{Hash: hashOf(token.secret), Expires: time.Now().Add(time.Hour)}, {Hash: hashOf(nil)},
 	}}
 	admit := func(key peer.PublicKey) error {
 		m := describe("new")
 		m.Key, m.State = key, Joining
-		return new(Node).admit(r, &joinRequest{Secret: token.secret, Node: m, Version: kv.ProgramVersion})
+		return new(Node).admit(r, &joinRequest{Secret: token.secret, Node: m, Version: kv.BinaryVersion})
 	}
 	own := peertest.Key("new").Public()
 	for _, step := range []struct {

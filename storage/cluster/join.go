@@ -50,7 +50,7 @@ type Admission struct {
 func Join(
 	ctx context.Context, network platform.Network, t Token, self NodeInfo, region string,
 ) (a Admission, failure error) {
-	request := joinRequest{Secret: t.secret, Node: self, Region: region, Version: kv.ProgramVersion}.encode()
+	request := joinRequest{Secret: t.secret, Node: self, Region: region, Version: kv.BinaryVersion}.encode()
 	// The token has this node's address if the node replaces one that is still in the roster.
 	others := slices.DeleteFunc(slices.Clone(t.Addresses), func(address string) bool { return address == self.Address })
 	if len(others) == 0 {
@@ -89,7 +89,7 @@ func (n *Node) announce(ctx context.Context) {
 		return
 	}
 	request := joinRequest{Node: n.cfg.Self}.encode()
-	for _, m := range r.Storing() {
+	for _, m := range r.StorageNodes() {
 		if _, err := n.Call(ctx, m.ID, peer.Join, request); err == nil {
 			return
 		}
@@ -118,8 +118,8 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	if !m.ComputeOnly || !n.Roster().Large() {
 		defer n.Refresh()
 	}
-	concerned := func(s *stored) {
-		s.readAround(*m)
+	concerned := func(s *rosterRows) {
+		s.readRelated(*m)
 		if a.Secret != nil {
 			s.readInvitation(invitation{Hash: hashOf(a.Secret)}.row())
 		}
@@ -145,7 +145,7 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		return nil, fmt.Errorf("%w: the cluster cannot reach this node; check --cluster-address and the firewall: %w",
 			ErrRefused, err)
 	}
-	if err := errors.Join(probe.Close(), n.found()); err != nil {
+	if err := errors.Join(probe.Close(), n.bootstrap()); err != nil {
 		return nil, err
 	}
 	err = changePart(ctx, n.store, concerned, func(now *Roster) error { r = now; return n.admit(r, &a) })
@@ -154,7 +154,7 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	}
 	n.cfg.Logger.Info("node admitted", "node", m.ID, "address", m.Address)
 	response := Admission{Secret: n.cfg.Secret, Files: n.cfg.Files, Seeds: make(map[string]string)}
-	for _, m := range r.Storing() {
+	for _, m := range r.StorageNodes() {
 		response.Seeds[m.ID] = m.Address
 	}
 	response.Nodes = r.Excerpt(func(id string) bool { return id == m.ID }).Nodes

@@ -22,9 +22,9 @@ const (
 	// maxProbes limits the probes per election timeout. Without it, a newly started leader would probe all nodes at
 	// once, since none has called yet.
 	maxProbes = 16
-	// maxUnheard is the number of election timeouts after which the leader counts a node as silent without a probe.
-	// A node may stay with another server for half as long after the leader has changed.
-	maxUnheard = 64
+	// maxSilentTimeouts is the number of election timeouts after which the leader counts a node as silent without a
+	// probe. A node may stay with another server for half as long after the leader has changed.
+	maxSilentTimeouts = 64
 )
 
 // suspect is a node that has stopped calling.
@@ -38,16 +38,16 @@ func (n *Node) serveSilent(context.Context, *peer.Conn, []byte) ([]byte, error) 
 	return []byte(strings.Join(slices.DeleteFunc(slices.Clone(n.Silent()), n.Calling), " ")), nil
 }
 
-// followLiveness keeps Silent current until the node is closed.
-func (n *Node) followLiveness() {
+// watchLiveness keeps Silent current until the node is closed.
+func (n *Node) watchLiveness() {
 	var suspects map[string]*suspect
-	for peer.Sleep(n.life, peer.UntilTick(n.cfg.Election)) {
+	for peer.Sleep(n.lifetime, peer.UntilTick(n.cfg.Election)) {
 		if r := n.Roster(); len(r.Nodes) == 0 || !r.HasOwnRow(r.Nodes[len(r.Nodes)-1]) {
 			continue
 		}
 		leader := n.store.Engine().Leader(kv.Control)
 		if leader != n.ID() {
-			if silent, err := n.Call(n.life, leader, methodSilent, nil); err == nil {
+			if silent, err := n.Call(n.lifetime, leader, methodSilent, nil); err == nil {
 				n.SetSilent(strings.Fields(string(silent)))
 				suspects = nil
 				continue
@@ -56,7 +56,8 @@ func (n *Node) followLiveness() {
 		suspects = n.probeSuspects(suspects)
 		var silent []string
 		for id, s := range suspects {
-			if n.Calling(id) || !s.silent && (leader != n.ID() || time.Since(s.heard) < maxUnheard*n.cfg.Election) {
+			if n.Calling(id) || !s.silent &&
+				(leader != n.ID() || time.Since(s.heard) < maxSilentTimeouts*n.cfg.Election) {
 				continue
 			}
 			silent = append(silent, id)
@@ -96,7 +97,7 @@ func (n *Node) probeSuspects(before map[string]*suspect) map[string]*suspect {
 	var probes sync.WaitGroup
 	for _, s := range due[:min(len(due), maxProbes)] {
 		probes.Go(func() { // the node may not know where to call
-			_, err := n.CallAt(n.life, s.node.ID, s.node.Address, methodServers, n.serversRequest())
+			_, err := n.CallAt(n.lifetime, s.node.ID, s.node.Address, methodServers, n.serversRequest())
 			_, refused := errors.AsType[peer.RemoteError](err)
 			if s.probed, s.silent = time.Now(), err != nil && !refused; !s.silent {
 				s.heard = s.probed

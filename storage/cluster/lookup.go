@@ -32,7 +32,7 @@ func (n *Node) serveLookup(ctx context.Context, _ *peer.Conn, request []byte) ([
 	if err := json.Unmarshal(request, &ids); err != nil || len(ids) > MaxComputeOnly+1 {
 		return nil, peer.ErrMalformed
 	}
-	r, revision, err := readRoster(ctx, n.store, func(s *stored) {
+	r, revision, err := readRoster(ctx, n.store, func(s *rosterRows) {
 		for _, id := range ids {
 			s.readHost(id)
 		}
@@ -53,7 +53,7 @@ func (n *Node) fetchRoster(ctx context.Context, ids ...string) (*Roster, kv.Inde
 	}
 	request, _ := json.Marshal(append(ids, n.ID())) // cannot fail
 	var e excerpt
-	response, err := n.CallStoring(ctx, methodLookup, request)
+	response, err := n.CallStorageNode(ctx, methodLookup, request)
 	if err == nil {
 		err = json.Unmarshal(response, &e)
 	}
@@ -63,8 +63,8 @@ func (n *Node) fetchRoster(ctx context.Context, ids ...string) (*Roster, kv.Inde
 	return &Roster{Nodes: e.Nodes, Version: e.Version, partial: true, unread: e.Unread}, e.Revision, nil
 }
 
-// lookUp adopts the result of fetchRoster. Calls are serialized, so that an old result cannot undo a removal.
-func (n *Node) lookUp(ctx context.Context, ids ...string) error {
+// lookup adopts the result of fetchRoster. Calls are serialized, so that an old result cannot undo a removal.
+func (n *Node) lookup(ctx context.Context, ids ...string) error {
 	select {
 	case n.lookingUp <- struct{}{}:
 		defer func() { <-n.lookingUp }()
@@ -87,7 +87,7 @@ func (n *Node) resolve(ctx context.Context, id string) {
 	if id == "" || len(id) > maxNameLen {
 		return
 	}
-	if err := n.lookUp(ctx, id); err != nil {
+	if err := n.lookup(ctx, id); err != nil {
 		n.cfg.Logger.Debug("a node cannot be looked up", "node", id, "err", err)
 	}
 }
@@ -107,7 +107,8 @@ func (r *Roster) Excerpt(keep func(id string) bool) *Roster {
 func (cfg *Config) localRoster(store *Store) (r *Roster, err error) {
 	r = new(Roster)
 	if store.Store != nil {
-		if r, _, err = readRoster(context.Background(), store.Store, func(s *stored) { s.readHosts(nil) }); err != nil {
+		if r, _, err = readRoster(context.Background(), store.Store,
+			func(s *rosterRows) { s.readHosts(nil) }); err != nil {
 			return nil, err
 		}
 	}

@@ -26,8 +26,8 @@ func (n *Node) addressOf(m NodeInfo) string {
 
 // findMoved periodically tries the addresses in Config.Peers to find unresponsive storage nodes, until n is closed.
 func (n *Node) findMoved() {
-	for peer.Sleep(n.life, n.cfg.Election) {
-		lost := slices.DeleteFunc(n.Roster().Storing(), func(m NodeInfo) bool { return n.Node.Up(m.ID) })
+	for peer.Sleep(n.lifetime, n.cfg.Election) {
+		lost := slices.DeleteFunc(n.Roster().StorageNodes(), func(m NodeInfo) bool { return n.Node.Up(m.ID) })
 		addresses := slices.Clone(n.cfg.Peers)
 		n.refreshing.Lock()
 		for _, m := range lost {

@@ -54,8 +54,8 @@ type Config struct {
 	Damaged func()
 	// OpenLog opens the store that holds the Raft logs. If empty is set, it removes an existing one first.
 	OpenLog func(empty bool) (*local.Store, error)
-	// Founded records durably that this server is a cluster node from now on.
-	Founded func() error
+	// OnBootstrap records durably that this server is a cluster node from now on.
+	OnBootstrap func() error
 }
 
 // Node is a server that listens for other nodes. It is safe for concurrent use.
@@ -72,12 +72,12 @@ type Node struct {
 	hosts        map[string]hostRecord // cached roster rows of restricted nodes, as of hostsChanged
 	hostsChanged kv.Index              // revision of hostsChangedRow
 
-	lookingUp chan struct{} // semaphore that serializes lookUp
+	lookingUp chan struct{} // semaphore that serializes lookup
 	laggard   string        // ID of the node that last blocked a cluster version upgrade
 
-	life   context.Context
-	cancel context.CancelFunc
-	tasks  sync.WaitGroup
+	lifetime context.Context
+	cancel   context.CancelFunc
+	tasks    sync.WaitGroup
 }
 
 // Listen returns a node. A standalone server founds a cluster when the first other node joins; a server that already
@@ -98,7 +98,7 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 	cfg.Shares = slices.Concat(cfg.Shares, share.Withheld(hostRows), share.Broadcast(RowPrefix))
 	n := &Node{Node: p, cfg: cfg, store: store, moved: make(map[string]move), lookingUp: make(chan struct{}, 1)}
 	n.roster.Store(new(Roster))
-	n.life, n.cancel = context.WithCancel(context.Background())
+	n.lifetime, n.cancel = context.WithCancel(context.Background())
 	n.Handle(methodVersion, n.serveVersion)
 	n.Handle(methodClock, n.serveClock)
 	n.Handle(methodWorks, n.serveWorks)
@@ -111,7 +111,7 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 // is ErrNewerVersion.
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
 	defer func() { err = cmp.Or(n.store.checkVersion(), err) }()
-	release := n.HoldCrowd()
+	release := n.DeferHandshakes()
 	defer release()
 	n.store.setCoordinator(false)
 	if n.cfg.Self.ComputeOnly { // until the node has a roster
@@ -149,7 +149,7 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 			if err := n.followShare(ctx); err != nil {
 				return err
 			}
-			return n.followRoster(ctx)
+			return n.watchRoster(ctx)
 		case err == nil:
 			n.Refresh()
 			return nil
@@ -196,29 +196,29 @@ func (n *Node) Activate(ctx context.Context) error {
 		return n.activateRestricted(ctx)
 	}
 	defer n.Refresh()
-	return changePart(ctx, n.store, func(s *stored) { s.readAround(n.cfg.Self) },
-		func(r *Roster) error { return r.activate(n.cfg.Self, n.store.Alone()) })
+	return changePart(ctx, n.store, func(s *rosterRows) { s.readRelated(n.cfg.Self) },
+		func(r *Roster) error { return r.activate(n.cfg.Self, n.store.Standalone()) })
 }
 
-// found turns a standalone server into a single-node cluster. Commits wait meanwhile.
-func (n *Node) found() (err error) {
-	if !n.store.Alone() {
+// bootstrap turns a standalone server into a single-node cluster. Commits wait meanwhile.
+func (n *Node) bootstrap() (err error) {
+	if !n.store.Standalone() {
 		return n.store.Err()
 	}
 	n.store.switching.Lock()
 	defer n.store.switching.Unlock()
-	if !n.store.Alone() || n.store.Err() != nil {
+	if !n.store.Standalone() || n.store.Err() != nil {
 		return n.store.Err()
 	}
 	log, err := n.cfg.OpenLog(true)
 	if err != nil {
 		return err
 	}
-	if err := replicated.Found(n.life, n.store.Store, log, n.ID()); err != nil {
+	if err := replicated.Bootstrap(n.lifetime, n.store.Store, log, n.ID()); err != nil {
 		return errors.Join(err, log.Close())
 	}
 	n.log = log
-	if err = n.cfg.Founded(); err == nil {
+	if err = n.cfg.OnBootstrap(); err == nil {
 		err = n.start()
 	}
 	if err != nil {
@@ -251,10 +251,10 @@ func (n *Node) start() error {
 	n.HandleRestricted(methodLookup, peer.Rule{Name: "roster", MaxRequest: 512 << 10, Rate: 50, Parallel: 2},
 		n.serveLookup)
 	n.Handle(methodSilent, n.serveSilent)
-	n.tasks.Go(n.followLiveness)
+	n.tasks.Go(n.watchLiveness)
 	router := share.NewRouter(n.store.Store, n.cfg.Shares)
-	router.Busy = n.Crowded // in a connection storm, lease renewals take priority over sending shares
-	n.tasks.Go(func() { router.Run(n.life, n.cfg.Logger) })
+	router.Busy = n.InConnectionStorm // in a connection storm, lease renewals take priority over sending shares
+	n.tasks.Go(func() { router.Run(n.lifetime, n.cfg.Logger) })
 	var guard remote.Guard
 	if n.cfg.NewGuard != nil {
 		guard = n.cfg.NewGuard(n.store, router)
@@ -265,7 +265,7 @@ func (n *Node) start() error {
 	})))
 	n.Refresh()
 	n.tasks.Go(func() {
-		for peer.Sleep(n.life, peer.UntilTick(250*time.Millisecond)) {
+		for peer.Sleep(n.lifetime, peer.UntilTick(250*time.Millisecond)) {
 			n.store.setCoordinator(engine.Leads(kv.Control))
 			n.Refresh()
 			if slices.ContainsFunc(n.Roster().Nodes, func(m NodeInfo) bool { return m.ComputeOnly }) {
@@ -278,8 +278,8 @@ func (n *Node) start() error {
 			}
 		}
 	})
-	n.tasks.Go(func() { n.store.Coordinate(n.life, n.followVersions) })
-	n.tasks.Go(func() { n.store.Coordinate(n.life, n.followWorkers) })
+	n.tasks.Go(func() { n.store.Coordinate(n.lifetime, n.watchVersions) })
+	n.tasks.Go(func() { n.store.Coordinate(n.lifetime, n.watchWorkers) })
 	return nil
 }
 
@@ -290,20 +290,20 @@ func (n *Node) Roster() *Roster { return n.roster.Load() }
 // Refresh reloads the roster (the cluster's node list) from the local replica, which needs no quorum. Refresh also runs
 // several times a second.
 func (n *Node) Refresh() {
-	if n.cfg.Self.ComputeOnly { // see followRoster
+	if n.cfg.Self.ComputeOnly { // see watchRoster
 		return
 	}
 	n.refreshing.Lock()
 	defer n.refreshing.Unlock()
 	newer := func(row string, than kv.Index) bool {
-		v, err := n.store.Store.Get(n.life, kv.Control, []byte(row))
+		v, err := n.store.Store.Get(n.lifetime, kv.Control, []byte(row))
 		return err == nil && v.Revision > than
 	}
 	if !newer(rosterRow, n.revision) && !newer(hostsChangedRow, n.hostsChanged) {
 		return
 	}
-	s, err := readStored(n.life, n.store.Store, func(s *stored) { s.readHosts(n.hosts) })
-	if err != nil || n.store.Alone() {
+	s, err := readStored(n.lifetime, n.store.Store, func(s *rosterRows) { s.readHosts(n.hosts) })
+	if err != nil || n.store.Standalone() {
 		return
 	}
 	r := s.roster()
@@ -336,7 +336,7 @@ func (n *Node) adopt(r *Roster) {
 	if e := n.store.Engine(); e != nil {
 		e.SetNodes(r.roles())
 	} else if store := n.store.remote.Load(); store != nil {
-		store.SetServers(r.storingIDs())
+		store.SetServers(r.storageNodeIDs())
 	}
 	n.roster.Store(r)
 }
@@ -344,7 +344,7 @@ func (n *Node) adopt(r *Roster) {
 // Close transfers leadership and disconnects from the other nodes.
 func (n *Node) Close() error {
 	if e := n.store.Engine(); e != nil {
-		e.Resign(n.life)
+		e.Resign(n.lifetime)
 		_ = e.Close() // first, because handlers wait for it
 	}
 	if r := n.store.remote.Load(); r != nil {

@@ -12,14 +12,14 @@ import (
 func TestNodeStartsOnASlowNetworkWithALongElectionTimeout(t *testing.T) {
 	var delay atomic.Int64
 	delayOf := func() time.Duration { return time.Millisecond + time.Duration(delay.Load()) }
-	withDelayedCluster(t, kv.ProgramVersion, delayOf, func(c *testCluster) {
+	withDelayedCluster(t, kv.BinaryVersion, delayOf, func(c *testCluster) {
 		c.election = 5 * time.Second
-		c.upgrade(kv.ProgramVersion, "a", "b", "c", "host")
+		c.upgrade(kv.BinaryVersion, "a", "b", "c", "host")
 		delay.Store(int64(400 * time.Millisecond))
 		defer delay.Store(0)
 		for _, id := range []string{"c", "host"} {
 			c.stop(id)
-			n, err := c.listen(id, kv.ProgramVersion, false)
+			n, err := c.listen(id, kv.BinaryVersion, false)
 			c.check("open "+id, err)
 			ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
 			defer cancel()

@@ -58,7 +58,7 @@ func (n *Node) refill(ctx context.Context) error {
 			n.adopt(r)
 		}
 		n.refreshing.Unlock()
-		others := slices.DeleteFunc(n.Roster().storingIDs(), func(id string) bool { return id == n.ID() })
+		others := slices.DeleteFunc(n.Roster().storageNodeIDs(), func(id string) bool { return id == n.ID() })
 		return replicated.Refill(ctx, n.engineConfig(), d, others)
 	})
 }

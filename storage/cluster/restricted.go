@@ -28,14 +28,14 @@ type NewGuard func(*Store, *share.Router) remote.Guard
 
 // Servers returns the storage nodes that respond, in random order.
 func (n *Node) Servers() []NodeInfo {
-	all := slices.DeleteFunc(n.Roster().Storing(), func(m NodeInfo) bool { return !n.Up(m.ID) })
+	all := slices.DeleteFunc(n.Roster().StorageNodes(), func(m NodeInfo) bool { return !n.Up(m.ID) })
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }
 
-// CallStoring calls the storage nodes until one responds without an error. The call must be safe to
+// CallStorageNode calls the storage nodes until one responds without an error. The call must be safe to
 // repeat. If no node responds for as long as a commit would wait, the error is kv.ErrUnavailable.
-func (n *Node) CallStoring(ctx context.Context, m peer.Method, request []byte) ([]byte, error) {
+func (n *Node) CallStorageNode(ctx context.Context, m peer.Method, request []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()
 	return n.tryServers(ctx, func(server string, alone bool) ([]byte, error) {
@@ -49,12 +49,12 @@ func (n *Node) CallStoring(ctx context.Context, m peer.Method, request []byte) (
 	})
 }
 
-// bulkTimeout is how long an attempt of CallStoringBulk may take.
+// bulkTimeout is how long an attempt of CallStorageNodeBulk may take.
 const bulkTimeout = 10 * time.Minute
 
-// CallStoringBulk is like CallStoring, for a call that is large or slow. The call has a connection to itself, so that
-// it does not delay the renewal of a lease. An attempt that has begun may outlast CallStoring's timeout.
-func (n *Node) CallStoringBulk(ctx context.Context, m peer.Method, request []byte) ([]byte, error) {
+// CallStorageNodeBulk is like CallStorageNode, for a call that is large or slow. The call has a connection to itself,
+// so that it does not delay the renewal of a lease. An attempt that has begun may outlast CallStorageNode's timeout.
+func (n *Node) CallStorageNodeBulk(ctx context.Context, m peer.Method, request []byte) ([]byte, error) {
 	trying, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()
 	return n.tryServers(trying, func(server string, _ bool) ([]byte, error) {
@@ -96,7 +96,7 @@ func (n *Node) activateRestricted(ctx context.Context) error {
 		m.Address == self.Address {
 		return nil
 	}
-	if _, err := n.CallStoring(ctx, peer.Join, joinRequest{Node: self, Started: true}.encode()); err != nil {
+	if _, err := n.CallStorageNode(ctx, peer.Join, joinRequest{Node: self, Started: true}.encode()); err != nil {
 		return err
 	}
 	return n.copyRoster(ctx)

@@ -11,11 +11,11 @@ import (
 )
 
 func TestRestrictedNodeChangesNeitherTheRosterNorTheLog(t *testing.T) {
-	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
+	withCluster(t, kv.BinaryVersion, func(c *testCluster) {
 		ctx, host := c.t.Context(), c.running["host"]
 		self := describe("host")
 		for _, self.Restricted = range []bool{true, false} { // the restriction is not lifted
-			_, err := host.CallStoring(ctx, peer.Join, joinRequest{Node: self, Started: true}.encode())
+			_, err := host.CallStorageNode(ctx, peer.Join, joinRequest{Node: self, Started: true}.encode())
 			c.check("report a start", err)
 		}
 		time.Sleep(time.Second)

@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	// MaxStoringNodes is the maximum number of storage nodes, which each apply every write.
-	MaxStoringNodes = 32
-	// MaxStoringNodesExternal replaces MaxStoringNodes once the object index is external.
-	MaxStoringNodesExternal = 128
+	// MaxStorageNodes is the maximum number of storage nodes, which each apply every write.
+	MaxStorageNodes = 32
+	// MaxStorageNodesExternal replaces MaxStorageNodes once the object index is external.
+	MaxStorageNodesExternal = 128
 	// MaxComputeOnly is the maximum number of nodes without a replica.
 	MaxComputeOnly = 10_000
 	// FewComputeOnly is the largest number of compute-only nodes at which a command may still call every node.
 	FewComputeOnly = 200
 
-	// maxNamesakes is the highest numeric suffix used to make a duplicate node name unique. Beyond it, the node ID is
-	// appended instead.
-	maxNamesakes = 9
+	// maxDuplicateNames is the highest numeric suffix used to make a duplicate node name unique. Beyond it, the node ID
+	// is appended instead.
+	maxDuplicateNames = 9
 )
 
 // ErrRefused means that a change of the roster is not possible. Nothing was changed.
@@ -73,8 +73,8 @@ type Roster struct {
 	unread  int  // how many current nodes are missing, if that is known
 
 	// Lookup caches, set by freeze. The roster must not change afterwards.
-	byID    map[string]int // positions of the current nodes
-	storing []NodeInfo
+	byID         map[string]int // positions of the current nodes
+	storageNodes []NodeInfo
 }
 
 // freeze precomputes lookups, so that Find by ID, Storing and Size take constant time.
@@ -82,7 +82,7 @@ func (r *Roster) freeze() {
 	if r.byID != nil {
 		return
 	}
-	r.storing = r.Storing()
+	r.storageNodes = r.StorageNodes()
 	r.byID = make(map[string]int, len(r.Nodes))
 	for i, m := range r.Nodes {
 		if m.State != Removed {
@@ -100,17 +100,18 @@ func (r *Roster) Size() int {
 }
 
 // Large reports whether the cluster has more than FewComputeOnly compute-only nodes.
-func (r *Roster) Large() bool { return r.Size()-len(r.Storing()) > FewComputeOnly }
+func (r *Roster) Large() bool { return r.Size()-len(r.StorageNodes()) > FewComputeOnly }
 
 // CheckCapacity returns ErrRefused if the cluster cannot take another node of a role.
 func (r *Roster) CheckCapacity(computeOnly bool) error {
-	storing := MaxStoringNodes
+	storing := MaxStorageNodes
 	if r.index.State == IndexExternal {
-		storing = MaxStoringNodesExternal
+		storing = MaxStorageNodesExternal
 	}
-	if !computeOnly && len(r.Storing()) >= storing || computeOnly && r.Size()-len(r.Storing()) >= MaxComputeOnly {
+	if !computeOnly && len(r.StorageNodes()) >= storing || computeOnly &&
+		r.Size()-len(r.StorageNodes()) >= MaxComputeOnly {
 		return fmt.Errorf("%w: a cluster has at most %d nodes that store data (%d with an external index), "+
-			"and %d that are compute-only", ErrRefused, MaxStoringNodes, MaxStoringNodesExternal, MaxComputeOnly)
+			"and %d that are compute-only", ErrRefused, MaxStorageNodes, MaxStorageNodesExternal, MaxComputeOnly)
 	}
 	return nil
 }
@@ -120,10 +121,10 @@ func (r *Roster) Current() []NodeInfo {
 	return slices.DeleteFunc(slices.Clone(r.Nodes), func(m NodeInfo) bool { return m.State == Removed })
 }
 
-// Storing returns the current storage nodes, which have a replica of the metadata store.
-func (r *Roster) Storing() (all []NodeInfo) {
+// StorageNodes returns the current storage nodes, which have a replica of the metadata store.
+func (r *Roster) StorageNodes() (all []NodeInfo) {
 	if r.byID != nil {
-		return slices.Clone(r.storing)
+		return slices.Clone(r.storageNodes)
 	}
 	for _, m := range r.Nodes {
 		if !m.ComputeOnly && m.State != Removed {
@@ -205,7 +206,7 @@ func (r *Roster) put(m NodeInfo) error {
 // possibleNames returns the names that a new node may get, the best first.
 func (m *NodeInfo) possibleNames() []string {
 	names := []string{m.Name}
-	for n := 2; n <= maxNamesakes; n++ {
+	for n := 2; n <= maxDuplicateNames; n++ {
 		names = append(names, fmt.Sprint(m.Name, "-", n))
 	}
 	return append(names, m.Name+"-"+m.ID)

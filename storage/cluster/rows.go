@@ -49,8 +49,8 @@ func (i invitation) row() string {
 	return invitationPrefix + i.Hash[:min(len(i.Hash), invitationDigits)]
 }
 
-// stored holds the roster rows that have been read.
-type stored struct {
+// rosterRows holds the roster rows that have been read.
+type rosterRows struct {
 	view      kv.View
 	err       error
 	revisions map[string]kv.Index // revisions of the rows that were read by get; 0 for absent ones
@@ -64,8 +64,8 @@ type stored struct {
 }
 
 // readStored reads the common part, and the rows that the callback more reads.
-func readStored(ctx context.Context, store kv.Store, more func(*stored)) (*stored, error) {
-	s := &stored{
+func readStored(ctx context.Context, store kv.Store, more func(*rosterRows)) (*rosterRows, error) {
+	s := &rosterRows{
 		revisions: map[string]kv.Index{}, hosts: map[string]hostRecord{}, aliases: map[string]string{},
 		invitations: map[string]invitation{},
 	}
@@ -92,7 +92,7 @@ func readStored(ctx context.Context, store kv.Store, more func(*stored)) (*store
 }
 
 // get returns a row's value, or nil if it is absent, and records its revision.
-func (s *stored) get(row string) []byte {
+func (s *rosterRows) get(row string) []byte {
 	value, err := s.view.Get([]byte(row))
 	if !errors.Is(err, kv.ErrNotFound) {
 		s.err = cmp.Or(s.err, err)
@@ -101,14 +101,14 @@ func (s *stored) get(row string) []byte {
 	return value.Data
 }
 
-func (s *stored) decode(data []byte, to any) (found bool) {
+func (s *rosterRows) decode(data []byte, to any) (found bool) {
 	if data != nil && s.err == nil {
 		s.err = json.Unmarshal(data, to)
 	}
 	return data != nil
 }
 
-func (s *stored) scan(prefix string, each func(kv.Iterator)) {
+func (s *rosterRows) scan(prefix string, each func(kv.Iterator)) {
 	it := s.view.Scan(kv.ScanOptions{Lower: []byte(prefix), Upper: []byte(prefix + "\xff")})
 	for ok := it.First(); ok; ok = it.Next() {
 		each(it)
@@ -117,7 +117,7 @@ func (s *stored) scan(prefix string, each func(kv.Iterator)) {
 }
 
 // readHosts reads the rows of all restricted nodes. It reuses the records in known whose revision is unchanged.
-func (s *stored) readHosts(known map[string]hostRecord) {
+func (s *rosterRows) readHosts(known map[string]hostRecord) {
 	s.whole, s.hosts = true, make(map[string]hostRecord, s.hostCount)
 	s.scan(hostPrefix, func(it kv.Iterator) {
 		if h, ok := known[string(it.Key()[len(hostPrefix):])]; ok && h.revision == it.Revision() {
@@ -128,18 +128,18 @@ func (s *stored) readHosts(known map[string]hostRecord) {
 	})
 }
 
-func (s *stored) readAll() {
+func (s *rosterRows) readAll() {
 	s.readHosts(nil)
 	s.scan(invitationPrefix, func(it kv.Iterator) { s.readInvitation(string(it.Key())) })
 }
 
-func (s *stored) readInvitation(row string) {
+func (s *rosterRows) readInvitation(row string) {
 	if i := (invitation{ownRow: true}); s.decode(s.get(row), &i) {
 		s.invitations[row] = i
 	}
 }
 
-func (s *stored) readHost(id string) {
+func (s *rosterRows) readHost(id string) {
 	if _, read := s.revisions[hostPrefix+id]; read {
 		return
 	}
@@ -150,7 +150,7 @@ func (s *stored) readHost(id string) {
 }
 
 // readNamed reads the nodes that Roster.Find could return, and reports whether there is any.
-func (s *stored) readNamed(what string) (found bool) {
+func (s *rosterRows) readNamed(what string) (found bool) {
 	s.readHost(what)
 	if id := string(s.get(aliasPrefix + what)); id != "" {
 		s.aliases[what] = id
@@ -159,9 +159,9 @@ func (s *stored) readNamed(what string) (found bool) {
 	return s.aliases[what] != "" || s.hosts[what].ID != "" || s.common.Find(what) != nil
 }
 
-// readAround reads the rows that Roster.put and Roster.update need for m: those matching its ID, address or candidate
+// readRelated reads the rows that Roster.put and Roster.update need for m: those matching its ID, address or candidate
 // names.
-func (s *stored) readAround(m NodeInfo) {
+func (s *rosterRows) readRelated(m NodeInfo) {
 	s.readNamed(m.Address)
 	s.readNamed(m.ID)
 	if s.hosts[m.ID].ID != "" {
@@ -176,7 +176,7 @@ func (s *stored) readAround(m NodeInfo) {
 }
 
 // roster assembles a new Roster from the rows read so far.
-func (s *stored) roster() *Roster {
+func (s *rosterRows) roster() *Roster {
 	r := s.common
 	r.partial, r.unread = !s.whole, int(s.hostCount)
 	r.Nodes = append(make([]NodeInfo, 0, len(r.Nodes)+len(s.hosts)), r.Nodes...)
@@ -231,7 +231,7 @@ func putJSON(b *kv.Batch, row string, value any) {
 }
 
 // write adds to b the changes in r, on the condition that the rows read are unchanged.
-func (s *stored) write(r *Roster, b *kv.Batch) {
+func (s *rosterRows) write(r *Roster, b *kv.Batch) {
 	r.Version = max(r.Version, s.common.Version)
 	raised, joint := r.Version > s.common.Version, len(b.Ops) > 0
 	oldRoster, oldCompute := s.roster().commonRows()
@@ -272,7 +272,7 @@ func (s *stored) write(r *Roster, b *kv.Batch) {
 }
 
 // writeHosts adds the changed rows of restricted nodes to b. It reports whether compute-only nodes must be notified.
-func (s *stored) writeHosts(r *Roster, b *kv.Batch) (announce bool) {
+func (s *rosterRows) writeHosts(r *Roster, b *kv.Batch) (announce bool) {
 	ops, added, now, aliases := len(b.Ops), int64(0), time.Now().UnixNano(), map[string]string{}
 	for i, m := range r.Nodes {
 		old, had := s.hosts[m.ID]
@@ -303,7 +303,7 @@ func (s *stored) writeHosts(r *Roster, b *kv.Batch) (announce bool) {
 	return announce
 }
 
-func readRoster(ctx context.Context, store kv.Store, more func(*stored)) (*Roster, kv.Index, error) {
+func readRoster(ctx context.Context, store kv.Store, more func(*rosterRows)) (*Roster, kv.Index, error) {
 	s, err := readStored(ctx, store, more)
 	if err != nil {
 		return nil, 0, err
@@ -313,7 +313,7 @@ func readRoster(ctx context.Context, store kv.Store, more func(*stored)) (*Roste
 
 // ReadRoster returns the roster of a store, which is empty if there is none. The work grows with the number of nodes.
 func ReadRoster(ctx context.Context, store kv.Store) (*Roster, error) {
-	r, _, err := readRoster(ctx, store, (*stored).readAll)
+	r, _, err := readRoster(ctx, store, (*rosterRows).readAll)
 	return r, err
 }
 
@@ -326,22 +326,22 @@ func ReadCommonRoster(ctx context.Context, store kv.Store) (*Roster, error) {
 // ChangeRoster commits a change of the roster. change may be called several times. Concurrent joins and updates of
 // restricted nodes that change does not touch cause no conflict, unless it raises the cluster version.
 func ChangeRoster(ctx context.Context, store kv.Store, change func(*Roster) error) error {
-	return changePart(ctx, store, (*stored).readAll, change)
+	return changePart(ctx, store, (*rosterRows).readAll, change)
 }
 
 // ChangeRosterWith is like ChangeRoster, and commits what change adds to the batch together with the roster. If a
 // condition of the batch fails, change is called again. The roster may lack invitations.
 func ChangeRosterWith(ctx context.Context, store kv.Store, change func(*Roster, *kv.Batch) error) error {
-	return commitChange(ctx, store, func(s *stored) { s.readHosts(nil) }, change)
+	return commitChange(ctx, store, func(s *rosterRows) { s.readHosts(nil) }, change)
 }
 
 // changePart is like ChangeRoster, for a roster with only the common part and the rows that the callback more reads.
-func changePart(ctx context.Context, store kv.Store, more func(*stored), change func(*Roster) error) error {
+func changePart(ctx context.Context, store kv.Store, more func(*rosterRows), change func(*Roster) error) error {
 	return commitChange(ctx, store, more, func(r *Roster, _ *kv.Batch) error { return change(r) })
 }
 
 func commitChange(
-	ctx context.Context, store kv.Store, more func(*stored), change func(*Roster, *kv.Batch) error,
+	ctx context.Context, store kv.Store, more func(*rosterRows), change func(*Roster, *kv.Batch) error,
 ) error {
 	for {
 		s, err := readStored(ctx, store, more)

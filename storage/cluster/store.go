@@ -50,8 +50,8 @@ type Store struct {
 	journal   atomic.Pointer[func(*kv.Batch) *kv.Batch]
 	joint     atomic.Pointer[remote.Committer] // batches the commits of Delegations
 
-	program kv.Version   // kv.ProgramVersion, except in tests
-	version atomic.Int64 // version of the cluster, as far as this node knows
+	binaryVersion kv.Version   // kv.BinaryVersion, except in tests
+	version       atomic.Int64 // version of the cluster, as far as this node knows
 
 	self    atomic.Pointer[NodeInfo] // set before the server leaves standalone mode
 	lastJob atomic.Pointer[jobCall]  // the last call of Assigned
@@ -69,7 +69,7 @@ var _ kv.Shared = (*Store)(nil)
 // NewStore returns the metadata store in standalone mode; a [Node] may later switch it to cluster mode. state may be
 // nil on a compute-only node, which then must not call the methods of the embedded store.
 func NewStore(state *local.Store) *Store {
-	s := &Store{Store: state, program: kv.ProgramVersion, becameCoordinator: make(chan struct{})}
+	s := &Store{Store: state, binaryVersion: kv.BinaryVersion, becameCoordinator: make(chan struct{})}
 	s.caches.Store(new([]*kv.Subscription))
 	s.coordinating, s.stopCoordinating = context.WithCancel(context.Background())
 	return s
@@ -89,8 +89,8 @@ func (s *Store) current() kv.Store {
 	return s.Store
 }
 
-// Alone implements kv.Shared.
-func (s *Store) Alone() bool { return s.Engine() == nil && s.remote.Load() == nil }
+// Standalone implements kv.Shared.
+func (s *Store) Standalone() bool { return s.Engine() == nil && s.remote.Load() == nil }
 
 // Guard decides whether a batch may be committed. It either returns an error, or calls commit and returns the result.
 type Guard func(ctx context.Context, b *kv.Batch, commit func() (kv.Result, error)) (kv.Result, error)
@@ -121,7 +121,7 @@ func (s *Store) commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Res
 		return kv.Result{}, fmt.Errorf("%w: %w", kv.ErrFailed, err)
 	}
 	s.switching.RLock()
-	if !s.Alone() {
+	if !s.Standalone() {
 		s.switching.RUnlock()
 		return s.current().Commit(ctx, shard, b)
 	}
@@ -198,7 +198,7 @@ func (s *Store) Track(sub *kv.Subscription, on bool) {
 // CatchUp, so that an access key that was deleted through another node is refused here. A single server waits too, or a
 // client that has seen an instance terminated could still find that instance's interface.
 func (s *Store) CatchUp(ctx context.Context) error {
-	if s.Alone() {
+	if s.Standalone() {
 		// A stuck cache delays only the first requests. Writers have waited for their caches in any case.
 		if s.Store != nil && s.awaitCaches(ctx, kv.Index(s.overdue.Load()), 0) {
 			if index := s.Index(kv.Control); !s.awaitCaches(ctx, index, time.Second) && ctx.Err() == nil {
@@ -255,7 +255,7 @@ func (s *Store) Coordinate(ctx context.Context, work func(context.Context)) {
 // Coordinates implements kv.Shared.
 func (s *Store) Coordinates(ctx context.Context) bool {
 	e := s.Engine()
-	return s.Alone() || e != nil && e.Leads(kv.Control) && s.CatchUp(ctx) == nil && e.Leads(kv.Control)
+	return s.Standalone() || e != nil && e.Leads(kv.Control) && s.CatchUp(ctx) == nil && e.Leads(kv.Control)
 }
 
 func (s *Store) setCoordinator(is bool) {

@@ -81,8 +81,8 @@ func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) 
 	t := Token{Authority: n.Authority(), secret: make([]byte, 24)}
 	rand.Read(t.secret) // never fails
 	taken := false
-	findRow := func(s *stored) {
-		s.readAround(n.cfg.Self)
+	findRow := func(s *rosterRows) {
+		s.readRelated(n.cfg.Self)
 		for range tokenAttempts {
 			row := invitation{Hash: hashOf(t.secret)}.row()
 			s.readInvitation(row)
@@ -100,7 +100,9 @@ func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) 
 		i := invitation{Hash: hashOf(t.secret), Expires: time.Now().Add(valid).UTC()}
 		i.Created, i.ownRow = time.Now().UTC(), true
 		r.Invitations = append(r.Invitations, i)
-		nodes := slices.DeleteFunc(r.Storing(), func(m NodeInfo) bool { return m.ID == n.ID() || m.State != Active })
+		nodes := slices.DeleteFunc(r.StorageNodes(), func(m NodeInfo) bool {
+			return m.ID == n.ID() || m.State != Active
+		})
 		if !n.cfg.Self.ComputeOnly || len(nodes) == 0 {
 			nodes = slices.Insert(nodes, 0, n.cfg.Self)
 		}
@@ -109,7 +111,7 @@ func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) 
 			t.Addresses = append(t.Addresses, m.Address)
 			t.keys = append(t.keys, m.Key.Signing())
 		}
-		return r.update(n.cfg.Self, n.store.Alone())
+		return r.update(n.cfg.Self, n.store.Standalone())
 	})
 	if err != nil {
 		return "", err

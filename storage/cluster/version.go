@@ -60,17 +60,17 @@ func (r *Roster) retired() bool {
 	return r.Size() > 1 && slices.ContainsFunc(r.Current(), func(m NodeInfo) bool { return m.Key.IsZero() })
 }
 
-// UseProgramVersion raises the version to that of this binary. It is for a server that neither belongs to a cluster
+// UseBinaryVersion raises the version to that of this binary. It is for a server that neither belongs to a cluster
 // nor is about to join one. On a full disk the version stays, because the server must start so that objects can be
 // deleted.
-func (s *Store) UseProgramVersion(ctx context.Context) error {
-	err := ChangeRoster(ctx, s.Store, func(r *Roster) error { r.Version = s.program; return nil })
+func (s *Store) UseBinaryVersion(ctx context.Context) error {
+	err := ChangeRoster(ctx, s.Store, func(r *Roster) error { r.Version = s.binaryVersion; return nil })
 	if errors.Is(err, kv.ErrNoSpace) {
 		return nil
 	} else if err != nil {
-		return fmt.Errorf("cluster: record version %d: %w", s.program, err)
+		return fmt.Errorf("cluster: record version %d: %w", s.binaryVersion, err)
 	}
-	s.observeVersion(s.program)
+	s.observeVersion(s.binaryVersion)
 	return nil
 }
 
@@ -79,21 +79,21 @@ func (s *Store) observeVersion(v kv.Version) { s.version.Store(int64(max(v, s.Ve
 
 // checkVersion returns ErrNewerVersion if this binary must not use the metadata store.
 func (s *Store) checkVersion() error {
-	if v := s.Version(); v > s.program {
+	if v := s.Version(); v > s.binaryVersion {
 		return fmt.Errorf(
 			"%w: the metadata store has cluster version %d, but this binary supports up to %d; upgrade Aureole",
-			ErrNewerVersion, v, s.program)
+			ErrNewerVersion, v, s.binaryVersion)
 	}
 	return nil
 }
 
 func (n *Node) serveVersion(context.Context, *peer.Conn, []byte) ([]byte, error) {
-	return peer.Message{}.Uint(uint64(n.store.program)), nil
+	return peer.Message{}.Uint(uint64(n.store.binaryVersion)), nil
 }
 
-// followVersions runs on the coordinator and keeps trying to raise the cluster version, until it equals this binary's.
-func (n *Node) followVersions(ctx context.Context) {
-	for n.store.Version() < n.store.program && peer.Sleep(ctx, versionInterval) {
+// watchVersions runs on the coordinator and keeps trying to raise the cluster version, until it equals this binary's.
+func (n *Node) watchVersions(ctx context.Context) {
+	for n.store.Version() < n.store.binaryVersion && peer.Sleep(ctx, versionInterval) {
 		if err := n.raiseVersion(ctx); err != nil {
 			n.cfg.Logger.Debug("the cluster version cannot be raised yet", "err", err)
 		}
@@ -104,16 +104,16 @@ func (n *Node) followVersions(ctx context.Context) {
 func (n *Node) raiseVersion(ctx context.Context) error {
 	// Ask the node that blocked the last attempt first, to avoid polling all nodes.
 	if m := n.Roster().Find(n.laggard); m != nil {
-		if v, err := n.askVersion(ctx, m.ID); err != nil || v <= n.store.Version() {
+		if v, err := n.fetchVersion(ctx, m.ID); err != nil || v <= n.store.Version() {
 			return errors.Join(fmt.Errorf("node %s reports no higher version", m.Name), err)
 		}
 	}
 	var lowest kv.Version
 	err := ChangeRoster(ctx, n.store, func(r *Roster) error {
-		lowest = n.store.program
+		lowest = n.store.binaryVersion
 		for _, m := range r.Current() {
 			n.laggard = m.ID
-			v, err := n.askVersion(ctx, m.ID)
+			v, err := n.fetchVersion(ctx, m.ID)
 			if err != nil {
 				return fmt.Errorf("node %s reports no version: %w", m.Name, err)
 			}
@@ -131,9 +131,9 @@ func (n *Node) raiseVersion(ctx context.Context) error {
 	return err
 }
 
-func (n *Node) askVersion(ctx context.Context, id string) (kv.Version, error) {
+func (n *Node) fetchVersion(ctx context.Context, id string) (kv.Version, error) {
 	if id == n.ID() {
-		return n.store.program, nil
+		return n.store.binaryVersion, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()

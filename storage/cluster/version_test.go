@@ -43,7 +43,7 @@ func (c *testCluster) openStore(id string, program kv.Version) *Store {
 	state, err := c.openLocal(id + "/state")
 	c.check("open the state of "+id, err)
 	s := NewStore(state)
-	s.program = program
+	s.binaryVersion = program
 	return s
 }
 
@@ -52,7 +52,7 @@ func (c *testCluster) load(s *Store, single bool) error {
 	if err := s.LoadVersion(c.t.Context()); err != nil || !single {
 		return err
 	}
-	return s.UseProgramVersion(c.t.Context())
+	return s.UseBinaryVersion(c.t.Context())
 }
 
 // describe returns the entry of a node in the roster. The node "host" is compute-only. Nodes whose ids begin with "r"
@@ -70,9 +70,9 @@ func (c *testCluster) listen(id string, program kv.Version, single bool) (*Node,
 	c.check("connect "+id, err)
 	n := newNode(c.openStore(id, program), Config{
 		Self: describe(id), Election: c.election, Logger: slog.New(slog.DiscardHandler),
-		OpenLog: func(bool) (*local.Store, error) { return c.openLocal(id + "/log") },
-		Shares:  share.Withheld("narrowed"),
-		Founded: func() error { return nil },
+		OpenLog:     func(bool) (*local.Store, error) { return c.openLocal(id + "/log") },
+		Shares:      share.Withheld("narrowed"),
+		OnBootstrap: func() error { return nil },
 	}, p)
 	c.running[id] = n
 	return n, c.load(n.store, single)
@@ -134,7 +134,7 @@ func withDelayedCluster(t *testing.T, program kv.Version, delay func() time.Dura
 		})
 		first, err := c.listen("a", program, true)
 		c.check("start the first node", err)
-		c.check("found the cluster", errors.Join(first.Activate(t.Context()), first.found()))
+		c.check("found the cluster", errors.Join(first.Activate(t.Context()), first.bootstrap()))
 		for _, id := range []string{"b", "c", "host"} {
 			m := describe(id)
 			m.State = Joining
@@ -239,7 +239,7 @@ func TestRetiredVersionsAreRefusedAndLeftUnchanged(t *testing.T) {
 		{"a cluster that has lost its version", Roster{Nodes: []NodeInfo{describe("a"), describe("b")}}, nil},
 	} {
 		c := &testCluster{t: t, disk: vfs.NewMem()}
-		s := c.openStore("a", kv.ProgramVersion)
+		s := c.openStore("a", kv.BinaryVersion)
 		c.check("write the roster", ChangeRoster(t.Context(), s, func(r *Roster) error { *r = tc.roster; return nil }))
 		before := s.Index(kv.Control)
 		if err := c.load(s, true); !errors.Is(err, tc.want) || err != nil && s.Index(kv.Control) != before {

@@ -42,7 +42,7 @@ type jobCall struct {
 func (s *Store) Assigned(ctx context.Context, outer kv.Store) ([]kv.Shard, error) {
 	s.lastJob.Store(&jobCall{time.Now(), outer})
 	all := kv.IndexShards(outer)
-	if s.Alone() {
+	if s.Standalone() {
 		return all, nil
 	}
 	self := s.self.Load()
@@ -93,7 +93,7 @@ func (n *Node) serveWorks(ctx context.Context, _ *peer.Conn, _ []byte) ([]byte, 
 		return nil, errors.New("the background jobs are not running")
 	}
 	// Nothing would expire in this node's shards.
-	if doubt := n.store.Time().Doubt; errors.Is(doubt, clock.ErrOutvoted) {
+	if doubt := n.store.Time().Untrusted; errors.Is(doubt, clock.ErrOutvoted) {
 		return nil, doubt
 	}
 	ctx, cancel := context.WithTimeout(ctx, workersInterval)
@@ -109,8 +109,8 @@ func (n *Node) serveWorks(ctx context.Context, _ *peer.Conn, _ []byte) ([]byte, 
 	return nil, n.store.CatchUp(ctx)
 }
 
-// followWorkers runs on the coordinator and keeps workersRow up to date until ctx is done.
-func (n *Node) followWorkers(ctx context.Context) {
+// watchWorkers runs on the coordinator and keeps workersRow up to date until ctx is done.
+func (n *Node) watchWorkers(ctx context.Context) {
 	missed := make(map[string]int)
 	for peer.Sleep(ctx, workersInterval) {
 		if err := n.updateWorkers(ctx, missed); err != nil && ctx.Err() == nil {
@@ -125,11 +125,11 @@ func (n *Node) updateWorkers(ctx context.Context, missed map[string]int) error {
 	if err != nil {
 		return err
 	}
-	nodes := slices.DeleteFunc(n.Roster().Storing(), func(m NodeInfo) bool { return m.State != Active })
+	nodes := slices.DeleteFunc(n.Roster().StorageNodes(), func(m NodeInfo) bool { return m.State != Active })
 	works := make([]bool, len(nodes))
 	var asking sync.WaitGroup
 	for i, m := range nodes {
-		asking.Go(func() { works[i] = n.askWorks(ctx, m.ID) == nil })
+		asking.Go(func() { works[i] = n.probeWorker(ctx, m.ID) == nil })
 	}
 	asking.Wait()
 	var workers []string
@@ -154,7 +154,7 @@ func (n *Node) updateWorkers(ctx context.Context, missed map[string]int) error {
 	return err
 }
 
-func (n *Node) askWorks(ctx context.Context, id string) (err error) {
+func (n *Node) probeWorker(ctx context.Context, id string) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, workersInterval)
 	defer cancel()
 	if id == n.ID() {

@@ -52,7 +52,7 @@ func (c *testCluster) assignment(cutOff string) map[string][]kv.Shard {
 }
 
 func TestShardsAreSpreadOverTheNodesThatCanWork(t *testing.T) {
-	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
+	withCluster(t, kv.BinaryVersion, func(c *testCluster) {
 		before := c.assignment("")
 		for _, id := range []string{"a", "b", "c"} {
 			if n := len(before[id]); n < 64 || len(before) != 3 {
@@ -64,7 +64,7 @@ func TestShardsAreSpreadOverTheNodesThatCanWork(t *testing.T) {
 					c.t.Errorf("node %s has lost shards when %s stopped, want it to keep them", other, id)
 				}
 			}
-			c.upgrade(kv.ProgramVersion, id)
+			c.upgrade(kv.BinaryVersion, id)
 		}
 		if got := c.assignment("b"); len(got["b"]) > 0 {
 			c.t.Errorf("a node without the database has the shards %v, want none", got["b"])

@@ -22,8 +22,8 @@ type Age struct {
 
 const AgeRow = "server.age"
 
-// Learn reads the age from a row of the metadata store, if it is the row that contains it.
-func (a *Age) Learn(s kv.Shard, row, value []byte) {
+// ParseRow reads the age from a row of the metadata store, if it is the row that contains it.
+func (a *Age) ParseRow(s kv.Shard, row, value []byte) {
 	if s == kv.Control && string(row) == AgeRow {
 		_ = json.Unmarshal(value, a) // if this fails, the metadata store counts as one without an age
 	}
@@ -55,7 +55,7 @@ func readAge(ctx context.Context, store kv.Store) (a Age, err error) {
 	if errors.Is(err, kv.ErrNotFound) {
 		return a, nil
 	}
-	a.Learn(kv.Control, []byte(AgeRow), v.Data)
+	a.ParseRow(kv.Control, []byte(AgeRow), v.Data)
 	return a, err
 }
 

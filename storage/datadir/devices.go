@@ -115,7 +115,7 @@ func (ds *Devices) Close() error { return ds.Manager.Close() }
 // ApplyConfig makes the ring match the configuration: new data directories become devices, moved ones are recognized,
 // and the number of replicas is set. On a single server it fails if too few devices are open for a write.
 func (ds *Devices) ApplyConfig(ctx context.Context) error {
-	if err := errors.Join(ds.prepareRing(ctx), ds.followLabels(ctx), ds.matchDirs(ctx)); err != nil {
+	if err := errors.Join(ds.prepareRing(ctx), ds.updateDevicePaths(ctx), ds.matchDirs(ctx)); err != nil {
 		return err
 	}
 	if n := ds.cfg.Replicas; n > 0 && n != ds.Manager.Ring().Replicas() {
@@ -287,9 +287,9 @@ func (ds *Devices) pathOf(d ring.Device) string {
 	return d.Hint
 }
 
-// followLabels updates the ring's paths for devices that have moved. A missing device whose path another has taken gets
-// a path that has become free, which is where its disk is likely to be.
-func (ds *Devices) followLabels(ctx context.Context) error {
+// updateDevicePaths updates the ring's paths for devices that have moved. A missing device whose path another has taken
+// gets a path that has become free, which is where its disk is likely to be.
+func (ds *Devices) updateDevicePaths(ctx context.Context) error {
 	moved, taken := make(map[blobref.DeviceID]string), make(map[string]bool)
 	var free []string
 	for _, d := range ds.own() {
@@ -395,7 +395,7 @@ func (ds *Devices) sharedDisk(path string) string {
 // missing ones. If there are enough, the server starts, and devices that stay missing are marked as failed after some
 // time.
 func (ds *Devices) checkQuorum() error {
-	if up, need := ds.writable(); up < need && ds.cfg.Store.KV.Alone() { // other nodes may be starting too
+	if up, need := ds.writable(); up < need && ds.cfg.Store.KV.Standalone() { // other nodes may be starting too
 		err := fmt.Errorf("only %d of %d devices could be opened and %d are needed", up, len(ds.Manager.Ring().All()),
 			need)
 		ds.openErrors.Range(func(_, why any) bool {

@@ -107,11 +107,11 @@ func TestOnlyAnEmptyDirectoryBecomesADevice(t *testing.T) {
 func TestDirectoryOfANewerClusterVersionIsRefused(t *testing.T) {
 	path := t.TempDir()
 	s := testutil.MustGet(startOn(t, path))(t)
-	if got := s.store.KV.Version(); got != kv.ProgramVersion {
-		t.Errorf("a single server has cluster version %d, want that of its program, %d", got, kv.ProgramVersion)
+	if got := s.store.KV.Version(); got != kv.BinaryVersion {
+		t.Errorf("a single server has cluster version %d, want that of its program, %d", got, kv.BinaryVersion)
 	}
 	testutil.Must(t, cluster.ChangeRoster(t.Context(), s.store.KV, func(r *cluster.Roster) error {
-		r.Version = kv.ProgramVersion + 1
+		r.Version = kv.BinaryVersion + 1
 		return nil
 	}))
 	s.close()

@@ -46,9 +46,9 @@ func sameFile(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
-// NoteGuestsOutside records that this server keeps its guests out of private networks. changed indicates that an
+// RecordGuestIsolation records that this server keeps its guests out of private networks. changed indicates that an
 // earlier version has run guests here without doing so. Call it before UseHypervisor.
-func (d *Dir) NoteGuestsOutside() (changed bool, err error) {
+func (d *Dir) RecordGuestIsolation() (changed bool, err error) {
 	if d.manifest.GuestsOutside {
 		return false, nil
 	}

@@ -44,7 +44,7 @@ func TestOnlyTheFirstStartAfterAnUpgradeAnnouncesTheBarrier(t *testing.T) {
 			if upgraded && start == 0 { // as the earlier version has left the directory
 				testutil.MustGet(d.UseHypervisor("libvirt", "", true))(t)
 			}
-			if got := testutil.MustGet(d.NoteGuestsOutside())(t); got != (upgraded && start == 0) {
+			if got := testutil.MustGet(d.RecordGuestIsolation())(t); got != (upgraded && start == 0) {
 				t.Errorf("start %d of a directory with upgraded=%t reports a change: %t", start, upgraded, got)
 			}
 			testutil.MustGet(d.UseHypervisor("libvirt", "", true))(t)

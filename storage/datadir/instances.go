@@ -96,9 +96,9 @@ func (ds *Devices) statInstances(d ring.Device) error {
 	return ds.dir.Call(d.Hint, func() error { _, err := os.Lstat(instancesIn(d.Hint)); return err })
 }
 
-// keepInstances guards against removing the instances' volumes: it returns repair.ErrRefused if the device works and
+// checkNoInstances guards against removing the instances' volumes: it returns repair.ErrRefused if the device works and
 // holds the instance directory.
-func (ds *Devices) keepInstances(id blobref.DeviceID) error {
+func (ds *Devices) checkNoInstances(id blobref.DeviceID) error {
 	d, ok := ds.Manager.Ring().Device(id)
 	if !ok || id != ds.dir.instanceDevice() || ds.statInstances(d) != nil {
 		return nil

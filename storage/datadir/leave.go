@@ -35,21 +35,21 @@ func (d *Dir) ReplayedLog() string { return d.Log() + ".replayed" }
 // withdrawn log. A store that was set aside may have rows that no other store has, so that store is kept (see Kept),
 // and so is the log while KeepOrphans is set.
 func (d *Dir) DiscardLog() error {
-	if err := keep(d.DamagedStore()); err != nil {
+	if err := renameToKept(d.DamagedStore()); err != nil {
 		return err
 	}
 	if err := errors.Join(os.MkdirAll(d.ReplayedLog(), 0o700), syncDir(d.storePath)); err != nil {
 		return err
 	}
 	if d.KeepOrphans() {
-		return keep(d.Log() + ".replaying")
+		return renameToKept(d.Log() + ".replaying")
 	}
 	return discard(d.Log() + ".replaying")
 }
 
 // RestoreDamagedStore replaces the incomplete metadata store with the one that was set aside. It keeps both.
 func (d *Dir) RestoreDamagedStore() error {
-	if err := keep(d.Store()); err != nil {
+	if err := renameToKept(d.Store()); err != nil {
 		return err
 	}
 	return Rename(d.DamagedStore(), d.Store())
@@ -57,8 +57,8 @@ func (d *Dir) RestoreDamagedStore() error {
 
 const keptInfix = ".kept-"
 
-// keep renames a directory, if it exists, to a name that no server uses.
-func keep(path string) error {
+// renameToKept renames a directory, if it exists, to a name that no server uses.
+func renameToKept(path string) error {
 	for n := 1; exists(path); n++ {
 		if to := fmt.Sprint(path, keptInfix, n); !exists(to) {
 			return Rename(path, to)

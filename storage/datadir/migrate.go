@@ -60,9 +60,9 @@ func (l layout) from(schema int) (step, bool) {
 	return step{}, false
 }
 
-// LeaveToOlderProgram undoes the migration from schema 4, after the metadata store was refused with kv.ErrOlderVersion.
+// Downgrade undoes the migration from schema 4, after the metadata store was refused with kv.ErrOlderVersion.
 // The release that this error names can then open the directory.
-func (d *Dir) LeaveToOlderProgram() error {
+func (d *Dir) Downgrade() error {
 	d.manifest.Schema = 4
 	return d.writeManifest()
 }

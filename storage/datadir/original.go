@@ -16,8 +16,8 @@ import (
 // that copies files can preserve that time, but a snapshot of a disk does.
 const originalFile = "original"
 
-// birth returns the time at which a file was created, or its inode if the file system does not record that time.
-func birth(name string) (string, error) {
+// birthTime returns the time at which a file was created, or its inode if the file system does not record that time.
+func birthTime(name string) (string, error) {
 	if t, known := platform.Birth(name); known {
 		return fmt.Sprintf("born %d.%09d\n", t.Unix(), t.Nanosecond()), nil
 	}
@@ -36,7 +36,7 @@ func (d *Dir) Copied() bool {
 	if errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
-	born, err := birth(name)
+	born, err := birthTime(name)
 	return err != nil || born != string(recorded)
 }
 
@@ -55,7 +55,7 @@ func markOriginal(path string) error {
 	if err != nil {
 		return err
 	}
-	born, err := birth(f.Name())
+	born, err := birthTime(f.Name())
 	if err := errors.Join(err, writeAndSync(f, []byte(born)), f.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}

@@ -46,7 +46,7 @@ func (ds *Devices) copyStore(ctx context.Context) {
 // Remove removes a device like repair.Manager.RemoveDevice, and then the metadata store and the keys from its
 // directory.
 func (ds *Devices) Remove(ctx context.Context, id blobref.DeviceID) (repair.Forecast, error) {
-	if err := ds.keepInstances(id); err != nil {
+	if err := ds.checkNoInstances(id); err != nil {
 		return repair.Forecast{}, err
 	}
 	f, err := ds.Manager.RemoveDevice(ctx, id, false)
@@ -93,7 +93,7 @@ func (ds *Devices) Replace(ctx context.Context, id blobref.DeviceID, path string
 	} else if err != nil {
 		return err
 	}
-	if err := ds.keepInstances(id); err != nil && path != d.Hint {
+	if err := ds.checkNoInstances(id); err != nil && path != d.Hint {
 		return err
 	}
 	ds.awaited.Delete(id)

@@ -49,7 +49,7 @@ func BeginRestore(paths []string, backup string) (_ *Restore, err error) {
 		// removed.
 		err := WriteFile(filepath.Join(path, restoreFile), append(mark, '\n'), 0o600)
 		if err == nil {
-			err = removeRest(path)
+			err = removePartialRestore(path)
 		}
 		if err != nil {
 			return nil, errors.Join(err, r.Close())
@@ -80,8 +80,8 @@ func checkRestorable(path string) error {
 	return nil
 }
 
-// removeRest removes the files of an interrupted restore.
-func removeRest(path string) error {
+// removePartialRestore removes the files of an interrupted restore.
+func removePartialRestore(path string) error {
 	entries, err := os.ReadDir(path)
 	if err != nil {
 		return err

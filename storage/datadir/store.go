@@ -86,7 +86,7 @@ func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
 		err = checkAge(ctx, s.KV, dir)
 	}
 	if err == nil && dir.Membership() == nil {
-		err = s.KV.UseProgramVersion(ctx)
+		err = s.KV.UseBinaryVersion(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -124,7 +124,7 @@ func (s *Store) RecordStart(ctx context.Context) error {
 func (s *Store) Warnings() []string {
 	var found []string
 	for _, d := range s.KV.Damaged() {
-		if !s.KV.Alone() {
+		if !s.KV.Standalone() {
 			found = append(found, fmt.Sprintf("metadata store file %v: some records cannot be read on this node; it "+
 				"fetches the metadata again automatically once the cluster has another active node", d))
 			continue

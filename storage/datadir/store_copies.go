@@ -71,7 +71,7 @@ func (s *Store) openMirror(ctx context.Context, c local.Config) (err error) {
 			}
 			return err
 		},
-		Alone: func(epoch uint64) {
+		OnSingleReplica: func(epoch uint64) {
 			if err := s.dir.saveFile(aloneFile, strconv.AppendUint(nil, epoch, 10)); err != nil {
 				c.Logger.Error("cannot record on the other disks that a metadata store replica is outdated", "err", err)
 			}
@@ -171,7 +171,7 @@ func (s *Store) place(devices []ring.Device) placement {
 	p, leaving := placement{candidates: slices.Clone(s.storeOnly)}, make(map[string]bool)
 	for _, d := range devices {
 		if len(s.storeOnly) == 0 {
-			p.candidates, leaving[d.Hint] = append(p.candidates, d.Hint), !d.Takes()
+			p.candidates, leaving[d.Hint] = append(p.candidates, d.Hint), !d.AcceptsData()
 		}
 	}
 	inUse, failed := s.paths(), s.mirror.Failures()

@@ -45,7 +45,9 @@ func (e *Export) Copy(ctx context.Context) (err error) {
 	}
 	caughtUp := time.Now()
 	for shard := kv.Control + 1; shard < Shards; shard++ {
-		e.db, err = outlast(ctx, exportTimeout, func() (Database, error) { return e.store.route(ctx, shard) })
+		e.db, err = retryWhileUnavailable(ctx, exportTimeout, func() (Database, error) {
+			return e.store.route(ctx, shard)
+		})
 		if err != nil {
 			return err
 		}
@@ -74,7 +76,7 @@ func (e *Export) Copy(ctx context.Context) (err error) {
 }
 
 func (e *Export) awaitHeads(ctx context.Context, timeout time.Duration) ([]kv.Index, error) {
-	return outlast(ctx, timeout, func() ([]kv.Index, error) { return e.db.Heads(ctx) })
+	return retryWhileUnavailable(ctx, timeout, func() ([]kv.Index, error) { return e.db.Heads(ctx) })
 }
 
 func (e *Export) catchUp(ctx context.Context) error {

@@ -61,8 +61,8 @@ func headOf(ctx context.Context, store kv.Store, shard kv.Shard) (kv.Index, erro
 	return index, view.Close()
 }
 
-// outlast repeats read while the error is kv.ErrUnavailable, for about as long as timeout.
-func outlast[T any](ctx context.Context, timeout time.Duration, read func() (T, error)) (T, error) {
+// retryWhileUnavailable repeats read while the error is kv.ErrUnavailable, for about as long as timeout.
+func retryWhileUnavailable[T any](ctx context.Context, timeout time.Duration, read func() (T, error)) (T, error) {
 	for begun := time.Now(); ; {
 		result, err := read()
 		if !errors.Is(err, kv.ErrUnavailable) || time.Since(begun) >= timeout || !peer.Sleep(ctx, time.Second/4) {
@@ -89,7 +89,7 @@ type follower struct {
 func (f *follower) start(ctx context.Context) (err error) {
 	f.cursor = firstKey
 	for range 10 { // the first watch of a shard may be refused: see kv.Store
-		f.watcher, err = outlast(ctx, f.timeout, func() (_ kv.Watcher, err error) {
+		f.watcher, err = retryWhileUnavailable(ctx, f.timeout, func() (_ kv.Watcher, err error) {
 			if f.applied, err = headOf(ctx, f.source, f.shard); err != nil {
 				return nil, err
 			}
@@ -104,7 +104,7 @@ func (f *follower) start(ctx context.Context) (err error) {
 
 // nextPage returns the page at the cursor, which the caller must write.
 func (f *follower) nextPage(ctx context.Context) (page, error) {
-	p, err := outlast(ctx, f.timeout, func() (page, error) {
+	p, err := retryWhileUnavailable(ctx, f.timeout, func() (page, error) {
 		return readPage(ctx, f.source, f.shard, f.cursor, endKey)
 	})
 	if err == nil {
@@ -127,7 +127,7 @@ func (f *follower) replay(ctx context.Context, to kv.Index) error {
 			}
 		}
 		for f.applied < to && len(changes) < pageRows && size < pageBytes {
-			e, err := outlast(ctx, f.timeout, func() (kv.Event, error) { return f.watcher.Next(ctx) })
+			e, err := retryWhileUnavailable(ctx, f.timeout, func() (kv.Event, error) { return f.watcher.Next(ctx) })
 			if err != nil {
 				return err
 			}

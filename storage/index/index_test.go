@@ -38,7 +38,7 @@ type fixture struct {
 
 func newFixture(t *testing.T, server *mysqltest.Server) *fixture {
 	embedded := cluster.NewStore(localtest.OpenShards(t, vfs.NewMem(), 2).(*local.Store))
-	testutil.Must(t, embedded.UseProgramVersion(t.Context()))
+	testutil.Must(t, embedded.UseBinaryVersion(t.Context()))
 	return &fixture{t, server, embedded, server.NewDatabase(t)}
 }
 

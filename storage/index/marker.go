@@ -44,13 +44,13 @@ func markerOf(v kv.Value, err error) (marker, error) {
 func (s *Store) readMarker(ctx context.Context, shard kv.Shard) (marker, error) {
 	m, err := markerOf(s.Store.Get(ctx, shard, []byte(ownRow)))
 	if err == nil && m.moved {
-		s.noteMoved(shard)
+		s.markMoved(shard)
 	}
 	return m, err
 }
 
-// noteMoved records that a shard has moved, and triggers compaction of its deleted local rows.
-func (s *Store) noteMoved(shard kv.Shard) {
+// markMoved records that a shard has moved, and triggers compaction of its deleted local rows.
+func (s *Store) markMoved(shard kv.Shard) {
 	if !s.moved[shard].Swap(true) {
 		s.Freed(shard, s.Size(shard, nil, nil))
 	}

@@ -58,7 +58,7 @@ func (s *Store) callOthers(ctx context.Context, timeout time.Duration, op uint64
 	}
 	failures := make([]error, len(roster.Nodes))
 	var calls sync.WaitGroup
-	for i, m := range roster.Storing() {
+	for i, m := range roster.StorageNodes() {
 		if m.ID == n.ID() {
 			continue
 		}

@@ -62,7 +62,7 @@ func (s *Store) Run(ctx context.Context) {
 // the whole cluster.
 func (s *Store) untilCheck() time.Duration {
 	if n := s.node.Load(); n != nil && s.External() && s.Status().Failure == "" {
-		return max(checkInterval, time.Duration(len(n.Roster().Storing()))*time.Second/4)
+		return max(checkInterval, time.Duration(len(n.Roster().StorageNodes()))*time.Second/4)
 	}
 	return checkInterval
 }

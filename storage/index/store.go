@@ -148,16 +148,16 @@ func (s *Store) External() bool { return s.external.Load() }
 // Database returns the database once all index shards are there, and nil before. See kv.DatabaseOf.
 func (s *Store) Database() kv.Database {
 	if s.External() {
-		return surveys{s}
+		return lazyDatabase{s}
 	}
 	return nil
 }
 
-// surveys implements kv.Database by connecting on demand. Its methods fail on a node without a database, so that such a
-// node is assigned no background work.
-type surveys struct{ store *Store }
+// lazyDatabase implements kv.Database by connecting on demand. Its methods fail on a node without a database, so that
+// such a node is assigned no background work.
+type lazyDatabase struct{ store *Store }
 
-func (v surveys) Occupied(ctx context.Context, shards []kv.Shard, o kv.ScanOptions) ([]kv.Shard, error) {
+func (v lazyDatabase) Occupied(ctx context.Context, shards []kv.Shard, o kv.ScanOptions) ([]kv.Shard, error) {
 	db, err := v.store.database(ctx)
 	if err != nil {
 		return nil, err
@@ -165,7 +165,7 @@ func (v surveys) Occupied(ctx context.Context, shards []kv.Shard, o kv.ScanOptio
 	return db.Occupied(ctx, shards, o)
 }
 
-func (v surveys) CountRows(ctx context.Context, shards []kv.Shard, o kv.ScanOptions) (int64, error) {
+func (v lazyDatabase) CountRows(ctx context.Context, shards []kv.Shard, o kv.ScanOptions) (int64, error) {
 	db, err := v.store.database(ctx)
 	if err != nil {
 		return 0, err
@@ -301,7 +301,7 @@ func (s *Store) View(ctx context.Context, shard kv.Shard) (kv.View, error) {
 	if err := errors.Join(err, view.Close()); err != nil {
 		return nil, err
 	}
-	s.noteMoved(shard)
+	s.markMoved(shard)
 	return s.View(ctx, shard)
 }
 

@@ -5,8 +5,8 @@ import "context"
 // Shared is a store that other processes may use too.
 type Shared interface {
 	Store
-	// Alone reports whether no other process uses it so far.
-	Alone() bool
+	// Standalone reports whether no other process uses it so far.
+	Standalone() bool
 	// Coordinate and Coordinates implement the package-level functions of the same names.
 	Coordinate(ctx context.Context, work func(context.Context))
 	Coordinates(ctx context.Context) bool
@@ -16,10 +16,10 @@ type Shared interface {
 	Track(s *Subscription, on bool)
 }
 
-// Alone reports whether this process is the only one that uses a store.
-func Alone(s Store) bool {
+// Standalone reports whether this process is the only one that uses a store.
+func Standalone(s Store) bool {
 	shared, ok := s.(Shared)
-	return !ok || shared.Alone()
+	return !ok || shared.Standalone()
 }
 
 // Coordinate is for background work that one process, the coordinator, does for all. Until ctx is done, Coordinate

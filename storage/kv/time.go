@@ -6,8 +6,8 @@ import "time"
 // correct. Code that expires data or a protection must read a fresh Time for each decision, and must be listed in
 // docs/reference/deletion.md.
 type Time struct {
-	// Doubt explains why the clock cannot be trusted. Unless Doubt is nil, nothing may expire.
-	Doubt error
+	// Untrusted explains why the clock cannot be trusted. Unless Untrusted is nil, nothing may expire.
+	Untrusted error
 	// Earliest is for deciding that a period has expired. It is the zero time while the clock is untrusted.
 	Earliest time.Time
 	// Latest is for the beginning of a period, so that a clock that was set back does not shorten the period.
@@ -21,7 +21,7 @@ type Time struct {
 }
 
 // Passed reports whether a moment has certainly come.
-func (t Time) Passed(moment time.Time) bool { return t.Doubt == nil && !t.Earliest.Before(moment) }
+func (t Time) Passed(moment time.Time) bool { return t.Untrusted == nil && !t.Earliest.Before(moment) }
 
 // TrustedTime returns the Time of a clock that is right.
 func TrustedTime(now time.Time) Time { return Time{Earliest: now, Latest: now, Steady: now} }

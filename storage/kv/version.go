@@ -17,8 +17,8 @@ type Version int
 const (
 	// OldestVersion is the lowest version whose data this binary opens. Versions 1 to 8 were never released.
 	OldestVersion Version = 9
-	// ProgramVersion is the version of this binary.
-	ProgramVersion Version = 9
+	// BinaryVersion is the version of this binary.
+	BinaryVersion Version = 9
 )
 
 // Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, even
@@ -30,5 +30,5 @@ func Reached(s Store, v Version) bool {
 	if shared, ok := s.(Shared); ok {
 		return shared.Version() >= v
 	}
-	return ProgramVersion >= v
+	return BinaryVersion >= v
 }

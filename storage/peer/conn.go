@@ -41,7 +41,7 @@ type Conn struct {
 	nodeID   string
 	verdict  atomic.Pointer[verdict] // result of checking the other end's certificates; nil if it presented none
 	limit    int
-	turn     *semaphore.Weighted  // concurrency slot held by a restricted node's call; see Rule.Parallel
+	slot     *semaphore.Weighted  // concurrency slot held by a restricted node's call; see Rule.Parallel
 	pace     func(size int) error // if not nil, rate-limits each frame after the first
 	header   [headerLen]byte
 	ctx      context.Context

@@ -12,7 +12,7 @@ type Callers uint8
 
 // The groups of callers.
 const (
-	StoringNodes Callers = iota
+	StorageNodes Callers = iota
 	AllNodes             // also restricted nodes (see Trusted.Restricted), subject to the Endpoint's Rule
 )
 

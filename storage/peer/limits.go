@@ -23,9 +23,9 @@ const (
 	callBytes = 64 << 10
 	// maxLargeBytes limits the large requests of all restricted nodes together.
 	maxLargeBytes = 256 << 20
-	// turnTimeout is how long a call waits for the rate limiter and a concurrency slot, and arrivalTimeout how long a
+	// slotTimeout is how long a call waits for the rate limiter and a concurrency slot, and arrivalTimeout how long a
 	// large frame may take to arrive.
-	turnTimeout, arrivalTimeout = 10 * time.Second, time.Minute
+	slotTimeout, arrivalTimeout = 10 * time.Second, time.Minute
 )
 
 // Rule limits the calls of a method by each restricted node.
@@ -109,16 +109,16 @@ func (n *Node) reserve(c *Conn, m Method, size int, multiplexed bool) (release f
 		return nil, fmt.Errorf("peer: a compute-only node may not send %d bytes to method %d", size, m)
 	}
 	a, own, shared := n.allowanceOf(c.nodeID), int64(max(size, leastRequest)), int64(size)
-	if err := a.requests.Wait(n.life); err != nil {
+	if err := a.requests.Wait(n.lifetime); err != nil {
 		return nil, err
 	}
-	if err := a.bytes.Acquire(n.life, own); err != nil {
+	if err := a.bytes.Acquire(n.lifetime, own); err != nil {
 		return nil, err
 	}
 	if multiplexed || size <= callBytes { // the renewal of a lease must not wait for other nodes
 		return func() { a.bytes.Release(own) }, nil
 	}
-	if err := n.largeBytes.Acquire(n.life, shared); err != nil {
+	if err := n.largeBytes.Acquire(n.lifetime, shared); err != nil {
 		a.bytes.Release(own)
 		return nil, err
 	}
@@ -132,34 +132,34 @@ func (n *Node) serveRestricted(c *Conn, m Method, request []byte) ([]byte, error
 		return nil, fmt.Errorf("a compute-only node may not call method %d", m)
 	}
 	a := n.allowanceOf(c.nodeID).of(m, r)
-	if err := a.begin(n.life, r, len(request)); err != nil {
+	if err := a.begin(n.lifetime, r, len(request)); err != nil {
 		return nil, fmt.Errorf("this compute-only node makes too many calls of %q: %w", r.Name, err)
 	}
-	c.turn = a.parallel
+	c.slot = a.parallel
 	if !r.Streams && c.tls != nil {
-		c.limit, c.pace = callBytes, func(size int) error { return a.wait(n.life, size) }
+		c.limit, c.pace = callBytes, func(size int) error { return a.wait(n.lifetime, size) }
 		defer func() { c.limit, c.pace = MaxFrame, nil }()
 	}
-	response, err := (*n.handlers[m].Load())(n.life, c, request)
+	response, err := (*n.handlers[m].Load())(n.lifetime, c, request)
 	if len(response) >= callBytes { // charge a large response to the following calls
 		a.rate.ReserveN(time.Now(), min(len(response)/callBytes, a.rate.Burst()))
 	}
 	return response, err
 }
 
-// endTurn releases the call's concurrency slot. It is called only after the response is sent, so that a node that reads
-// no responses cannot make them pile up.
-func (c *Conn) endTurn() {
-	if c.turn != nil {
-		c.turn.Release(1)
-		c.turn = nil
+// releaseSlot releases the call's concurrency slot. It is called only after the response is sent, so that a node that
+// reads no responses cannot make them pile up.
+func (c *Conn) releaseSlot() {
+	if c.slot != nil {
+		c.slot.Release(1)
+		c.slot = nil
 	}
 }
 
 // respond sends the last frame of a call, and ends the call.
 func (c *Conn) respond(kind byte, response []byte) error {
-	defer c.endTurn()
-	if c.turn != nil && len(response) > callBytes {
+	defer c.releaseSlot()
+	if c.slot != nil && len(response) > callBytes {
 		defer c.Expect(arrivalTimeout)()
 	}
 	return c.write(kind, response)
@@ -173,7 +173,7 @@ func (a *methodAllowance) begin(ctx context.Context, r *Rule, size int) error {
 		}
 		a.parallel.Release(1)
 	}
-	ctx, cancel := context.WithTimeout(ctx, turnTimeout)
+	ctx, cancel := context.WithTimeout(ctx, slotTimeout)
 	defer cancel()
 	if err := a.wait(ctx, size); err != nil {
 		return err

@@ -44,7 +44,7 @@ func TestEndpointNamesItsCallerAndKeepsItsLimit(t *testing.T) {
 		open := peer.Endpoint[greeting, greeting]{Method: 100, Callers: peer.AllNodes,
 			Rule: peer.Rule{Name: "greet", MaxRequest: 100, Rate: 10, Parallel: 1}}
 		closed, generous := open, open
-		closed.Method, closed.Callers, generous.Rule.MaxRequest = 101, peer.StoringNodes, 1<<20
+		closed.Method, closed.Callers, generous.Rule.MaxRequest = 101, peer.StorageNodes, 1<<20
 		greet := func(_ context.Context, from peer.Caller, g *greeting) (greeting, error) {
 			return greeting{fmt.Sprint(g.Name, from.ID, from.Restricted), g.Payload}, nil
 		}

@@ -31,7 +31,7 @@ type link struct {
 	n           *Node
 	id, address string
 	ip          atomic.Pointer[netip.Addr] // IP of address; if that has a host name, it is known after the first dial
-	life        context.Context
+	lifetime    context.Context
 	cancel      context.CancelFunc
 	down        atomic.Bool
 	responded   atomic.Bool   // a call got a response since the last ping, so the next ping is skipped
@@ -40,10 +40,10 @@ type link struct {
 	dials       chan struct{} // holds a value for each dial in progress
 	freed       chan *Conn    // passes a connection to a caller that waits
 
-	session atomic.Pointer[session]
-	heard   atomic.Int64  // Node.uptime of the last multiplexed response
-	suspect chan struct{} // signals that the multiplexed session has failed
-	backoff time.Duration // delay between redials; used only by the watch goroutine
+	session      atomic.Pointer[session]
+	lastResponse atomic.Int64  // Node.uptime of the last multiplexed response
+	suspect      chan struct{} // signals that the multiplexed session has failed
+	backoff      time.Duration // delay between redials; used only by the watch goroutine
 
 	mu       sync.Mutex
 	declined time.Time // when the node last declined to multiplex
@@ -64,7 +64,7 @@ func (n *Node) idleLink(id, address string) *link {
 		wake: make(chan struct{}, 1), dials: make(chan struct{}, maxDials), freed: make(chan *Conn),
 	}
 	l.ip.Store(new(ipOf(address)))
-	l.life, l.cancel = context.WithCancel(n.life)
+	l.lifetime, l.cancel = context.WithCancel(n.lifetime)
 	return l
 }
 
@@ -73,7 +73,7 @@ func (n *Node) idleLink(id, address string) *link {
 // and Tolerantly are handled by watchQuietly. A failed ping closes all connections.
 func (l *link) watch() {
 	defer l.closeAll()
-	for lastUse := time.Now(); l.life.Err() == nil; {
+	for lastUse := time.Now(); l.lifetime.Err() == nil; {
 		pings, onDemand := (*l.n.pings.Load())[l.id], l.n.addressOnDemand(l.id) != ""
 		switch {
 		case pings == AfterSilence || pings == Tolerantly:
@@ -82,7 +82,7 @@ func (l *link) watch() {
 		case pings != WhileUsed && !onDemand || l.inUse():
 			lastUse = time.Now()
 		case !l.down.Load():
-			l.rest()
+			l.waitForUse()
 			continue
 		case onDemand && time.Since(lastUse) > l.n.cfg.Timeout:
 			l.retire()
@@ -90,7 +90,7 @@ func (l *link) watch() {
 		l.closeIdle(idleTimeout)
 		err := l.ping()
 		pause := l.n.cfg.Timeout / 8
-		l.record(err)
+		l.recordPing(err)
 		if err != nil {
 			l.closeAll()
 			l.endSession(errNoResponse)
@@ -98,15 +98,15 @@ func (l *link) watch() {
 		} else if pings == Rarely {
 			pause *= 4
 		}
-		Sleep(l.life, UntilTick(pause))
+		Sleep(l.lifetime, UntilTick(pause))
 	}
 }
 
-// record marks the node as up or down according to a ping's result. It also notes if the response says that this node
-// was removed from the cluster.
-func (l *link) record(err error) {
+// recordPing marks the node as up or down according to a ping's result. It also notes if the response says that this
+// node was removed from the cluster.
+func (l *link) recordPing(err error) {
 	switch was := l.down.Swap(err != nil); {
-	case l.life.Err() != nil:
+	case l.lifetime.Err() != nil:
 	case err != nil && !was:
 		l.n.cfg.Logger.Warn("node does not respond", "node", l.id, "address", l.address, "err", err)
 	case err == nil && was:
@@ -127,12 +127,12 @@ func (l *link) inUse() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.session.Load()
-	return l.used.Swap(false) || len(l.all) > len(l.idle) || s != nil && s.life.Err() == nil && len(s.slots) > 0
+	return l.used.Swap(false) || len(l.all) > len(l.idle) || s != nil && s.lifetime.Err() == nil && len(s.slots) > 0
 }
 
-// rest waits for the next call, or until the link is closed. Without pings a broken connection would go unnoticed, so
-// rest closes the connections that stay unused.
-func (l *link) rest() {
+// waitForUse waits for the next call, or until the link is closed. Without pings a broken connection would go
+// unnoticed, so rest closes the connections that stay unused.
+func (l *link) waitForUse() {
 	for stale := time.After(l.n.cfg.Timeout); ; {
 		select {
 		case <-stale:
@@ -140,7 +140,7 @@ func (l *link) rest() {
 			l.retire()
 		case <-l.wake:
 			return
-		case <-l.life.Done():
+		case <-l.lifetime.Done():
 			return
 		}
 	}
@@ -165,7 +165,7 @@ func (l *link) ping() error {
 		return nil
 	}
 	defer l.responded.Store(false)
-	ctx, cancel := context.WithTimeout(l.life, l.n.cfg.Timeout)
+	ctx, cancel := context.WithTimeout(l.lifetime, l.n.cfg.Timeout)
 	defer cancel()
 	c, err := l.open(ctx, ping, nil)
 	if err == nil {
@@ -217,7 +217,7 @@ func (l *link) acquire(ctx context.Context) (*Conn, error) {
 	// than a handshake takes would never get a connection.
 	made, failed := make(chan *Conn), make(chan error, 1)
 	l.n.mu.RLock() // Close must not be waiting for the tasks yet
-	if l.life.Err() == nil {
+	if l.lifetime.Err() == nil {
 		l.n.tasks.Go(func() {
 			c, err := l.dial(deadline)
 			<-l.dials
@@ -264,7 +264,7 @@ func (l *link) connect(ctx context.Context) (*Conn, error) {
 }
 
 func (l *link) dial(deadline time.Time) (*Conn, error) {
-	ctx, cancel := context.WithDeadline(l.life, deadline)
+	ctx, cancel := context.WithDeadline(l.lifetime, deadline)
 	defer cancel()
 	c, err := l.connect(ctx)
 	if err != nil {
@@ -273,7 +273,7 @@ func (l *link) dial(deadline time.Time) (*Conn, error) {
 	l.mu.Lock()
 	l.all[c] = true
 	l.mu.Unlock()
-	if err := errors.Join(l.life.Err(), c.tls.HandshakeContext(ctx)); err != nil {
+	if err := errors.Join(l.lifetime.Err(), c.tls.HandshakeContext(ctx)); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -325,6 +325,6 @@ func (l *link) closeAll() {
 
 // Reaches reports whether the node with the given id responds at an address. It takes up to Config.Timeout.
 func (n *Node) Reaches(id, address string) bool {
-	_, err := n.CallAt(n.life, id, address, ping, nil)
+	_, err := n.CallAt(n.lifetime, id, address, ping, nil)
 	return err == nil
 }

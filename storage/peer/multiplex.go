@@ -37,7 +37,7 @@ type session struct {
 	started  time.Time
 	slots    chan struct{}     // holds a value for each call in progress
 	requests chan *frameBuffer // to the goroutine that writes
-	life     context.Context   // its cause says why the session has ended
+	lifetime context.Context   // its cause says why the session has ended
 	end      context.CancelCauseFunc
 
 	mu     sync.Mutex
@@ -68,28 +68,28 @@ func (n *Node) CallMultiplexed(ctx context.Context, id string, m Method, request
 
 // currentSession returns a session, which may still be dialing; nil if calls cannot be multiplexed.
 func (l *link) currentSession() *session {
-	if s := l.session.Load(); s != nil && s.life.Err() == nil {
+	if s := l.session.Load(); s != nil && s.lifetime.Err() == nil {
 		return s
 	}
 	l.n.mu.RLock() // Close must not be waiting for the tasks yet
 	defer l.n.mu.RUnlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s := l.session.Load(); s != nil && s.life.Err() == nil {
+	if s := l.session.Load(); s != nil && s.lifetime.Err() == nil {
 		return s
-	} else if l.life.Err() != nil || time.Since(l.declined) < declinedFor {
+	} else if l.lifetime.Err() != nil || time.Since(l.declined) < declinedFor {
 		return nil
 	}
 	s := &session{
 		link: l, slots: make(chan struct{}, maxMultiplexed), requests: make(chan *frameBuffer),
 		calls: make(map[uint32]chan result), started: time.Now(),
 	}
-	s.life, s.end = context.WithCancelCause(l.life)
+	s.lifetime, s.end = context.WithCancelCause(l.lifetime)
 	l.session.Store(s)
 	l.n.tasks.Go(func() {
 		s.end(s.run())
-		s.failCalls(context.Cause(s.life))
-		if context.Cause(s.life) != errUnused && !l.down.Load() {
+		s.failCalls(context.Cause(s.lifetime))
+		if context.Cause(s.lifetime) != errUnused && !l.down.Load() {
 			signal(l.suspect)
 		}
 	})
@@ -106,7 +106,7 @@ func (l *link) endSession(cause error) {
 // session of a node that does not respond.
 func (s *session) run() error {
 	l := s.link
-	ctx, cancel := context.WithTimeout(s.life, l.n.cfg.Timeout)
+	ctx, cancel := context.WithTimeout(s.lifetime, l.n.cfg.Timeout)
 	c, err := l.connect(ctx)
 	cancel()
 	if err != nil {
@@ -114,7 +114,7 @@ func (s *session) run() error {
 	}
 	defer c.Close()
 	limitUnacknowledged(c.raw.Conn, 2*l.n.cfg.Timeout)
-	defer context.AfterFunc(s.life, func() { _ = c.raw.Close() })()
+	defer context.AfterFunc(s.lifetime, func() { _ = c.raw.Close() })()
 	if err := c.tls.Handshake(); err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (s *session) run() error {
 		r := result{response: payload}
 		if kind == frameData {
 			l.responded.Store(true)
-			l.heard.Store(l.n.uptime())
+			l.lastResponse.Store(l.n.uptime())
 		} else if r = (result{err: RemoteError(payload)}); r.err == ErrRemoved {
 			signal(l.suspect)
 		}
@@ -162,7 +162,7 @@ func (s *session) send(c *Conn) {
 				s.end(c.broken(err))
 				return
 			}
-		case <-s.life.Done():
+		case <-s.lifetime.Done():
 			return
 		}
 	}
@@ -214,7 +214,7 @@ func (s *session) call(ctx context.Context, m Method, request []byte) ([]byte, e
 
 // submit passes a request to send. After an error the request was not sent.
 func (s *session) submit(ctx context.Context, b *frameBuffer, failed <-chan result) error {
-	if err := errors.Join(ctx.Err(), context.Cause(s.life)); err != nil {
+	if err := errors.Join(ctx.Err(), context.Cause(s.lifetime)); err != nil {
 		return err
 	}
 	var r result
@@ -293,7 +293,7 @@ func (n *Node) serveMultiplexed(c *Conn) {
 		}
 		n.workers.run(&n.tasks, func(call *Conn) {
 			defer done()
-			defer call.endTurn()
+			defer call.releaseSlot()
 			call.nodeID, call.buffers = c.nodeID, c.buffers
 			call.verdict.Store(c.verdict.Load())
 			status := byte(frameData)

@@ -110,7 +110,7 @@ func TestCallsStandInForPingsAndASlowNodeIsNotDialedAgain(t *testing.T) {
 		if network.Writes()-writes != 40 || !b.Calling("a") {
 			t.Errorf("20 calls took %d writes, want 40; calling: %t", network.Writes()-writes, b.Calling("a"))
 		}
-		network.Cut(func(_, _ string) bool { return true })
+		network.Partition(func(_, _ string) bool { return true })
 		start := time.Now()
 		_, err := a.CallMultiplexed(t.Context(), "b", echo, nil)
 		if err == nil || errors.Is(err, peer.ErrUnreachable) || time.Since(start) > 2500*time.Millisecond {
@@ -120,7 +120,7 @@ func TestCallsStandInForPingsAndASlowNodeIsNotDialedAgain(t *testing.T) {
 		if a.Up("b") || b.Calling("a") {
 			t.Errorf("while nothing arrives, up: %t, calling: %t", a.Up("b"), b.Calling("a"))
 		}
-		network.Cut(nil)
+		network.Partition(nil)
 		a.AwaitUp(t.Context(), "b")
 		call(1)
 		if network.Dials("a") != dials {

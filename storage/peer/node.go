@@ -96,7 +96,7 @@ type Config struct {
 
 // Node is the local end of all connections. It is safe for concurrent use.
 type Node struct {
-	starting atomic.Pointer[context.Context] // see HoldCrowd
+	starting atomic.Pointer[context.Context] // see DeferHandshakes
 
 	cfg         Config
 	identity    *identity
@@ -122,9 +122,9 @@ type Node struct {
 	trusting sync.Mutex                    // guards examined and changes of trust; no other lock is taken under it
 	examined map[*Conn][]*x509.Certificate // the connections that were accepted, in both directions
 
-	life   context.Context
-	cancel context.CancelFunc
-	tasks  sync.WaitGroup
+	lifetime context.Context
+	cancel   context.CancelFunc
+	tasks    sync.WaitGroup
 
 	mu    sync.RWMutex
 	links map[string]*link
@@ -152,7 +152,7 @@ func New(cfg Config) (*Node, error) {
 	n.SetTrust(cfg.Trust)
 	n.removed.Store(new([]string))
 	n.SetPings(nil)
-	n.life, n.cancel = context.WithCancel(context.Background())
+	n.lifetime, n.cancel = context.WithCancel(context.Background())
 	for m, name := range map[Method]string{ping: "ping", multiplex: "multiplex"} {
 		n.HandleRestricted(m, Rule{Name: name, Rate: 1000, Parallel: 64},
 			func(context.Context, *Conn, []byte) ([]byte, error) { return nil, nil })
@@ -196,7 +196,7 @@ func (n *Node) SetNodes(addresses map[string]string, removed []string) {
 		}
 	}
 	for id, address := range addresses {
-		if n.links[id] == nil && id != n.cfg.ID && n.life.Err() == nil {
+		if n.links[id] == nil && id != n.cfg.ID && n.lifetime.Err() == nil {
 			n.links[id] = n.newLink(id, address)
 		}
 	}
@@ -283,13 +283,13 @@ func (n *Node) Close() {
 }
 
 func (n *Node) accept() {
-	for accepted := 0; n.life.Err() == nil; accepted++ {
+	for accepted := 0; n.lifetime.Err() == nil; accepted++ {
 		raw, err := n.cfg.Listener.Accept()
 		if err != nil {
-			Sleep(n.life, 50*time.Millisecond) // out of file descriptors, or closed
+			Sleep(n.lifetime, 50*time.Millisecond) // out of file descriptors, or closed
 			continue
 		}
-		if starting := n.starting.Load(); starting != nil && accepted >= crowd {
+		if starting := n.starting.Load(); starting != nil && accepted >= stormThreshold {
 			<-(*starting).Done()
 		}
 		known := n.addPending(raw)
@@ -302,7 +302,7 @@ func (n *Node) accept() {
 func (n *Node) serve(raw net.Conn, known func()) {
 	defer known()
 	defer raw.Close()
-	defer context.AfterFunc(n.life, func() { _ = raw.Close() })()
+	defer context.AfterFunc(n.lifetime, func() { _ = raw.Close() })()
 	c := newConn(raw, &n.buffers, tls.Server, n.identity.server())
 	_ = raw.SetDeadline(time.Now().Add(unauthenticatedTimeout))
 	if c.tls.Handshake() != nil {
@@ -363,7 +363,7 @@ func (n *Node) response(c *Conn, m Method, request []byte) ([]byte, error) {
 	case c.Restricted():
 		return n.serveRestricted(c, m, request)
 	}
-	return (*n.handlers[m].Load())(n.life, c, request)
+	return (*n.handlers[m].Load())(n.lifetime, c, request)
 }
 
 // CallJoin calls Join at an address, for a node that has not been admitted yet. It sends the request only to a node

@@ -47,7 +47,7 @@ func (n *Node) addressOnDemand(id string) string {
 func (n *Node) linkOnDemand(id string) *link {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if address := n.addressOnDemand(id); n.links[id] == nil && address != "" && n.life.Err() == nil {
+	if address := n.addressOnDemand(id); n.links[id] == nil && address != "" && n.lifetime.Err() == nil {
 		l := n.idleLink(id, address)
 		l.markUsed()
 		l.responded.Store(true) // the call stands in for the first ping

@@ -193,7 +193,7 @@ func TestStartingNodeHoldsOnlyACrowd(t *testing.T) {
 			defer a.Close()
 			defer b.Close()
 			begun := time.Now()
-			defer time.AfterFunc(released, b.HoldCrowd()).Stop()
+			defer time.AfterFunc(released, b.DeferHandshakes()).Stop()
 			for n := range 64 { // each call dials
 				if !a.Reaches("b", "b") || time.Since(begun) > 0 {
 					t.Fatalf("connection %d has failed or waited", n)

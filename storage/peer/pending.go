@@ -12,25 +12,25 @@ import (
 
 // Limits for connections that have not proved to come from a node of the cluster.
 const (
-	maxPendingOfStrangers  = 256
+	maxPendingUnknown      = 256
 	maxPendingOfNodes      = 1024         // for known node addresses; one more is allowed per node
 	usualPending           = 2 * maxDials // for eviction, sources with up to this many connections count as equal
 	unauthenticatedTimeout = 30 * time.Second
 	unauthenticatedFrame   = 64 << 10
 )
 
-// crowd is the number of concurrent handshakes at which [Node.Crowded] becomes true.
-const crowd = 64
+// stormThreshold is the number of concurrent handshakes at which [Node.InConnectionStorm] becomes true.
+const stormThreshold = 64
 
 // pending holds connections that have not proved to come from a node. When it is full, a new connection displaces the
 // oldest connection of the source that has the most. So idle connections keep nobody out, and a flood from one source
 // displaces only its own connections.
 type pending struct {
-	mu       sync.Mutex
-	count    int
-	added    uint64
-	crowded  time.Time                    // when count was last at crowd or above
-	bySource map[netip.Addr][]pendingConn // the oldest first
+	mu        sync.Mutex
+	count     int
+	added     uint64
+	lastStorm time.Time                    // when count was last at crowd or above
+	bySource  map[netip.Addr][]pendingConn // the oldest first
 }
 
 type pendingConn struct {
@@ -63,8 +63,8 @@ func (p *pending) add(source netip.Addr, c net.Conn, limit int) (remove func()) 
 	p.added++
 	number := p.added
 	p.bySource[source] = append(p.bySource[source], pendingConn{c, number})
-	if p.count++; p.count >= crowd {
-		p.crowded = time.Now()
+	if p.count++; p.count >= stormThreshold {
+		p.lastStorm = time.Now()
 	}
 	if p.count > limit {
 		most := source
@@ -97,8 +97,8 @@ func (p *pending) drop(source netip.Addr, number uint64) {
 	copy(conns[1:], conns[:at]) // old connections tend to leave first
 	conns[0] = pendingConn{}
 	rest := conns[1:]
-	if p.count--; p.count >= crowd {
-		p.crowded = time.Now()
+	if p.count--; p.count >= stormThreshold {
+		p.lastStorm = time.Now()
 	}
 	p.bySource[source] = rest
 	if len(rest) == 0 {
@@ -113,20 +113,20 @@ func (n *Node) addPending(raw net.Conn) (remove func()) {
 	if t := n.trust.Load(); t.sources[ip] || n.isNodeAddress(ip) {
 		return n.pendingOfNodes.add(ip, raw, maxPendingOfNodes+len(t.Nodes))
 	}
-	return n.pendingOfStrangers.add(sourceOf(ip), raw, maxPendingOfStrangers)
+	return n.pendingOfStrangers.add(sourceOf(ip), raw, maxPendingUnknown)
 }
 
-// Crowded reports whether many nodes were connecting within the last second, as after a restart of this node.
-func (n *Node) Crowded() bool {
+// InConnectionStorm reports whether many nodes were connecting within the last second, as after a restart of this node.
+func (n *Node) InConnectionStorm() bool {
 	n.pendingOfNodes.mu.Lock()
 	defer n.pendingOfNodes.mu.Unlock()
-	return time.Since(n.pendingOfNodes.crowded) < time.Second
+	return time.Since(n.pendingOfNodes.lastStorm) < time.Second
 }
 
-// HoldCrowd delays all but the node's first few connections until release is called, for up to five seconds. Thousands
-// of handshakes, and of calls that cannot be served yet, would make the start of a node ten times as long.
-func (n *Node) HoldCrowd() (release func()) {
-	starting, release := context.WithTimeout(n.life, 5*time.Second)
+// DeferHandshakes delays all but the node's first few connections until release is called, for up to five seconds.
+// Thousands of handshakes, and of calls that cannot be served yet, would make the start of a node ten times as long.
+func (n *Node) DeferHandshakes() (release func()) {
+	starting, release := context.WithTimeout(n.lifetime, 5*time.Second)
 	n.starting.Store(&starting)
 	return release
 }

@@ -24,7 +24,7 @@ var errNoResponse = errors.New("peer: the node does not respond")
 // uptime is a monotonic clock whose readings fit in an atomic integer.
 func (n *Node) uptime() int64 { return int64(time.Since(n.started)) }
 
-func (l *link) silence() time.Duration { return time.Duration(l.n.uptime() - l.heard.Load()) }
+func (l *link) silence() time.Duration { return time.Duration(l.n.uptime() - l.lastResponse.Load()) }
 
 // watchQuietly is one round of watch for AfterSilence and Tolerantly.
 func (l *link) watchQuietly(pings Pings) {
@@ -37,9 +37,9 @@ func (l *link) watchQuietly(pings Pings) {
 		timeout *= tolerance
 	}
 	err := l.pingMultiplexed(timeout)
-	l.record(err)
+	l.recordPing(err)
 	if err == nil {
-		l.heard.Store(l.n.uptime())
+		l.lastResponse.Store(l.n.uptime())
 		l.backoff = 0
 		return
 	}
@@ -51,7 +51,7 @@ func (l *link) watchQuietly(pings Pings) {
 	}
 	if !errors.Is(err, context.DeadlineExceeded) {
 		l.backoff = min(max(2*l.backoff, l.n.cfg.Timeout/8), l.n.cfg.Timeout)
-		Sleep(l.life, l.backoff-rand.N(l.backoff/2+1))
+		Sleep(l.lifetime, l.backoff-rand.N(l.backoff/2+1))
 	}
 }
 
@@ -60,15 +60,15 @@ func (l *link) watchQuietly(pings Pings) {
 func (l *link) awaitSilence() bool {
 	limit := l.n.cfg.Timeout * 3 / 2
 	if !l.inUse() {
-		l.rest()
-		l.heard.Store(l.n.uptime() - int64(l.n.cfg.Timeout))
+		l.waitForUse()
+		l.lastResponse.Store(l.n.uptime() - int64(l.n.cfg.Timeout))
 	}
 	select {
 	case <-time.After(limit - l.silence()):
 		return l.silence() >= limit
 	case <-l.suspect:
 		return true
-	case <-l.life.Done():
+	case <-l.lifetime.Done():
 		return false
 	}
 }
@@ -78,13 +78,13 @@ func (l *link) pingMultiplexed(timeout time.Duration) error {
 	if s == nil {
 		return l.ping()
 	}
-	ctx, cancel := context.WithTimeout(l.life, timeout)
+	ctx, cancel := context.WithTimeout(l.lifetime, timeout)
 	defer cancel()
-	heard := l.heard.Load()
+	heard := l.lastResponse.Load()
 	_, err := s.call(ctx, ping, nil)
 	if errors.Is(err, errDeclined) {
 		return l.ping()
-	} else if ctx.Err() != nil && l.heard.Load() != heard {
+	} else if ctx.Err() != nil && l.lastResponse.Load() != heard {
 		return nil
 	}
 	return err

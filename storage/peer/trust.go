@@ -71,16 +71,16 @@ func (t *Trust) examine(certs []*x509.Certificate, authority ed25519.PublicKey) 
 	case listed || !t.KeysOnly:
 		return verdict{refusal: errForeign}
 	}
-	v := t.examineEndorsements(leaf, certs[1:min(len(certs), 1+maxEndorsements)])
+	v := t.verifyEndorsements(leaf, certs[1:min(len(certs), 1+maxEndorsements)])
 	if t.Partial && (v.restricted || v.refusal != nil) {
 		return verdict{refusal: errUnlisted}
 	}
 	return v
 }
 
-// examineEndorsements accepts an unlisted node if its endorsement chain leads to a listed storage node. Each
+// verifyEndorsements accepts an unlisted node if its endorsement chain leads to a listed storage node. Each
 // endorsement is signed with the key in the next.
-func (t *Trust) examineEndorsements(leaf *x509.Certificate, chain []*x509.Certificate) verdict {
+func (t *Trust) verifyEndorsements(leaf *x509.Certificate, chain []*x509.Certificate) verdict {
 	refused := verdict{refusal: ErrRemoved}
 	if len(chain) == 0 || chain[0].Subject.CommonName != leaf.Subject.CommonName || keyOf(leaf) == nil ||
 		!keyOf(leaf).Equal(keyOf(chain[0])) {
@@ -153,7 +153,7 @@ func (n *Node) examineCaller(c *Conn, certs []*x509.Certificate) error {
 	if err := n.examine(c, certs); err != errUnlisted {
 		return err
 	}
-	n.resolve(n.life, certs[0].Subject.CommonName)
+	n.resolve(n.lifetime, certs[0].Subject.CommonName)
 	return n.examine(c, certs)
 }
 

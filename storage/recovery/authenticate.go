@@ -35,8 +35,8 @@ type Secrets struct {
 	NodeKey    []byte // content of node.key; it replaces the passphrase
 }
 
-// Given reports whether there is a secret. Without a secret, no backup can be authenticated.
-func (s Secrets) Given() bool { return s.Passphrase != "" || s.NodeKey != nil }
+// IsSet reports whether there is a secret. Without a secret, no backup can be authenticated.
+func (s Secrets) IsSet() bool { return s.Passphrase != "" || s.NodeKey != nil }
 
 // Authenticate returns nil if a backup is signed with the secret. Otherwise the error is ErrUnsigned, ErrForged,
 // ErrOtherKey, backup.ErrPassphrase, or a failure to read the backup.
@@ -94,7 +94,7 @@ func checkSignature(m *backup.Manifest, name string, secret []byte, wasSigned bo
 // keyOfBackup finds, in the contents of a node.key file, the master key that was current when the backup was made.
 func keyOfBackup(m *backup.Manifest, file []byte) ([]byte, error) {
 	all, _ := datadir.ParseMasterKeys(file) // a file that is not a node.key has no key
-	at := slices.IndexFunc(all, func(key []byte) bool { return checkOf(key) == m.Keys.Check })
+	at := slices.IndexFunc(all, func(key []byte) bool { return keyFingerprint(key) == m.Keys.Check })
 	if at < 0 {
 		return nil, ErrOtherKey
 	}

@@ -32,7 +32,7 @@ type Options struct {
 	Log     *slog.Logger
 	Network platform.Network // used to reach the devices of other nodes
 
-	Program string // version of the binary, for the manifest
+	BinaryVersion string // version of the binary, for the manifest
 	// References calls visit for every blob that a row in a view of an index shard refers to. name identifies the
 	// object to which the blob belongs.
 	References func(ctx context.Context, view kv.View, visit func(ref blobref.Ref, name string) error) error
@@ -60,7 +60,7 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 		return nil, err
 	}
 	w, err := repo.Begin(ctx, backup.Options{
-		Created: s.Taken, Program: o.Program, Server: server, Source: manifest.ID, Pace: Pace(o.Rate),
+		Created: s.Taken, BinaryVersion: o.BinaryVersion, Server: server, Source: manifest.ID, Pace: Pace(o.Rate),
 		Signers: keys.signers, Trusted: keys.signed, Scheduled: o.Scheduled, Epoch: s.Epoch,
 	})
 	if err != nil {

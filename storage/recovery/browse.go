@@ -14,9 +14,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// MadeWith reports whether a backup is signed with one of the versions of a master key, and so comes from that server
+// SignedWith reports whether a backup is signed with one of the versions of a master key, and so comes from that server
 // or its cluster.
-func MadeWith(m *backup.Manifest, masterKeys [][]byte) bool {
+func SignedWith(m *backup.Manifest, masterKeys [][]byte) bool {
 	return slices.ContainsFunc(masterKeys, func(key []byte) bool { return m.SignedBy(byMasterKey, key) })
 }
 

@@ -23,8 +23,9 @@ var keyFiles = []string{nodeKey, "instance-identity.pem", "tls/ca.pem", "tls/ca.
 
 const nodeKey = "node.key"
 
-// checkOf returns a value that identifies a master key version. It reveals nothing about the key, which is random.
-func checkOf(key []byte) string {
+// keyFingerprint returns a value that identifies a master key version. It reveals nothing about the key, which is
+// random.
+func keyFingerprint(key []byte) string {
 	sum := sha256.Sum256(append([]byte("aureole backup node key check\x00"), hex.EncodeToString(key)...))
 	return hex.EncodeToString(sum[:8])
 }
@@ -76,7 +77,7 @@ func (b backupKeys) signed(m *backup.Manifest) bool {
 
 // addTo adds the keys to a backup, as method says.
 func (b backupKeys) addTo(w *backup.Writer, method, passphrase string) error {
-	k := backup.Keys{Method: method, Check: checkOf(b.signers[byMasterKey])}
+	k := backup.Keys{Method: method, Check: keyFingerprint(b.signers[byMasterKey])}
 	if method != backup.KeysNone {
 		data, err := json.Marshal(b.files)
 		if err == nil && method == backup.KeysSealed {

@@ -51,7 +51,7 @@ func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairRep
 	var age datadir.Age
 	r.Store, err = local.Repair(c, local.RepairOptions{Accept: o.AcceptLoss, Row: func(s kv.Shard, row, value []byte) {
 		o.Row(s, row, value)
-		age.Learn(s, row, value)
+		age.ParseRow(s, row, value)
 	}})
 	if errors.Is(err, local.ErrDamaged) || errors.Is(err, local.ErrEmpty) {
 		return r, fmt.Errorf("%w: %w", ErrUnrepairable, err)

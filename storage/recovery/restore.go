@@ -90,7 +90,7 @@ func restoreKeys(
 		return nil, ErrNoPassphrase
 	}
 	keys, err := openKeys(ctx, repo, m, o.Secrets)
-	if errors.Is(err, ErrUnsigned) && (o.Unsigned || !o.Given()) {
+	if errors.Is(err, ErrUnsigned) && (o.Unsigned || !o.IsSet()) {
 		err = nil
 	}
 	if o.NoKeys {

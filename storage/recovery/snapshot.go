@@ -203,7 +203,7 @@ func takeEmbedded(
 }
 
 func checkpoint(ctx context.Context, store *cluster.Store, dir string) error {
-	if store.Alone() {
+	if store.Standalone() {
 		return store.Checkpoint(dir)
 	}
 	return store.Engine().Pause(ctx, func() error { return errors.Join(os.RemoveAll(dir), store.Checkpoint(dir)) })

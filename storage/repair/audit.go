@@ -112,7 +112,7 @@ func (r *Repairer) auditDevice(ctx context.Context, dev blobpool.Local, p *blob.
 		err = dev.SaveProgress(blob.Scrub, *p)
 	}
 	if err != nil && ctx.Err() == nil {
-		r.repeats.about(ctx, slog.LevelWarn, "cannot scrub a device", dev.ID(), "err", err)
+		r.repeats.logLimited(ctx, slog.LevelWarn, "cannot scrub a device", dev.ID(), "err", err)
 	}
 	return err == nil
 }
@@ -142,7 +142,7 @@ func (r *Repairer) auditBlob(ctx context.Context, dev blobpool.Local, in blob.In
 		res.Corrupt++
 		changed, err := r.repairDamage(ctx, damageOf(ref, id, bad))
 		switch {
-		case err == nil && (changed || !r.givenUp(unrepairableKey{ref.ID, id})):
+		case err == nil && (changed || !r.isUnrepairable(unrepairableKey{ref.ID, id})):
 			// It may have been repaired already, after a read reported it.
 			res.Repaired++
 		case ctx.Err() != nil:
@@ -151,7 +151,8 @@ func (r *Repairer) auditBlob(ctx context.Context, dev blobpool.Local, in blob.In
 			res.Unrepairable++
 		default:
 			res.Unreadable++
-			r.repeats.about(ctx, slog.LevelError, "repair of a damaged blob failed", id, "blob", ref.ID, "err", err)
+			r.repeats.logLimited(ctx, slog.LevelError, "repair of a damaged blob failed", id, "blob", ref.ID, "err",
+				err)
 		}
 	}
 	return nil

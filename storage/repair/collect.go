@@ -64,7 +64,7 @@ func (r *Repairer) CollectOnce(ctx context.Context, now time.Time) (CollectResul
 		if err != nil {
 			return res, fmt.Errorf("repair: collector entries: %w", err)
 		}
-		r.noteEntries(len(entries) > 0)
+		r.recordBacklog(len(entries) > 0)
 		done, err := r.collect(ctx, entries)
 		if err != nil {
 			return res, err
@@ -80,7 +80,7 @@ func (r *Repairer) CollectOnce(ctx context.Context, now time.Time) (CollectResul
 			}
 			r.counters.CollectedEntries.Add(int64(len(done)))
 		}
-		r.noteEntries(res.Postponed > 0)
+		r.recordBacklog(res.Postponed > 0)
 		again := slices.ContainsFunc(done, func(e Entry) bool { return len(e.Refs) == 0 })
 		if len(entries) < limit && !again || limit >= most {
 			r.counters.CollectPostponed.Add(int64(res.Postponed))
@@ -154,7 +154,7 @@ type OrphanResult struct {
 
 // CollectOrphansOnce checks all blobs that are older than the grace period, and deletes those that nothing refers to.
 // It deletes nothing before it has checked all, because a suspiciously large number of orphans is held for the operator
-// instead: see orphans.go. It returns ErrDoubt while Config.Doubt returns an error.
+// instead: see orphans.go. It returns ErrOrphanRemovalPaused while Config.CheckOrphanRemoval returns an error.
 func (r *Repairer) CollectOrphansOnce(ctx context.Context, now time.Time) (OrphanResult, error) {
 	r.passes.orphan.Lock()
 	defer r.passes.orphan.Unlock()
@@ -173,7 +173,7 @@ func (r *Repairer) collectOrphansIfDue(ctx context.Context) error {
 		if due.Load() {
 			_, err = r.collectOrphans(ctx, time.Now(), true)
 		}
-		if errors.Is(err, ErrDoubt) {
+		if errors.Is(err, ErrOrphanRemovalPaused) {
 			return nil // the status reports the cause
 		}
 		return err
@@ -181,7 +181,7 @@ func (r *Repairer) collectOrphansIfDue(ctx context.Context) error {
 }
 
 func (r *Repairer) collectOrphans(ctx context.Context, now time.Time, resume bool) (OrphanResult, error) {
-	if err := r.doubt(); r.liveness == nil || err != nil {
+	if err := r.checkOrphanRemoval(); r.liveness == nil || err != nil {
 		return OrphanResult{}, err
 	}
 	search := &orphanSearch{r: r}
@@ -203,9 +203,9 @@ func (r *Repairer) collectOrphans(ctx context.Context, now time.Time, resume boo
 	})
 }
 
-// asks reports whether device id is responsible for a blob's orphan check. Among the blob's assigned devices, only the
-// first one that has it does the check.
-func (r *Repairer) asks(ctx context.Context, ref blobref.Ref, id blobref.DeviceID) bool {
+// checksOrphan reports whether device id is responsible for a blob's orphan check. Among the blob's assigned devices,
+// only the first one that has it does the check.
+func (r *Repairer) checksOrphan(ctx context.Context, ref blobref.Ref, id blobref.DeviceID) bool {
 	for _, first := range blobpool.Placement(r.pool.Ring(), ref.Blob()) {
 		if first.Device == id {
 			return true

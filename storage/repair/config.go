@@ -23,10 +23,10 @@ type Config struct {
 
 	OrphanInterval time.Duration
 	OrphanGrace    time.Duration // minimum age of orphans; the commit of a younger blob may still follow
-	// Doubt returns an error while a missing record cannot be trusted to mean that a blob is unused. No orphan is
-	// removed meanwhile. Doubt may be nil.
-	Doubt func() error
-	Node  string // id of this server
+	// CheckOrphanRemoval returns an error while a missing record cannot be trusted to mean that a blob is unused. No
+	// orphan is removed meanwhile. CheckOrphanRemoval may be nil.
+	CheckOrphanRemoval func() error
+	Node               string // id of this server
 
 	CompactInterval time.Duration
 	CompactRate     int64   // rate limit of each device

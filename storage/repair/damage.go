@@ -24,7 +24,7 @@ func damageOf(ref blobref.Ref, id blobref.DeviceID, err error) blobpool.Damage {
 func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, error) {
 	key := unrepairableKey{d.Ref.ID, d.Device}
 	defer r.lock(d.Ref.ID)()
-	if r.givenUp(key) {
+	if r.isUnrepairable(key) {
 		return false, nil
 	}
 	var bad error
@@ -39,7 +39,7 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 		r.counters.Corrupt.Add(1)
 		if err := r.replaceable(ctx, d.Ref, d.Device); err != nil {
 			if errors.Is(err, ErrUnrepairable) {
-				r.giveUp(key)
+				r.markUnrepairable(key)
 				r.counters.Unrepairable.Add(1)
 				if !newPlanner(r.pool).outage {
 					r.counters.Lost.CompareAndSwap(0, 1) // the next audit counts exactly
@@ -68,7 +68,7 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 			return changed, err
 		}
 		if again != nil {
-			r.giveUp(key)
+			r.markUnrepairable(key)
 			return changed, fmt.Errorf("repair: the new replica of %s on device %d: %w", d.Ref.ID, d.Device, again)
 		}
 		r.counters.Repaired.Add(1)
@@ -177,7 +177,8 @@ func (r *Repairer) repairReported(ctx context.Context) {
 				_, err := r.repairDamage(ctx, d)
 				if err != nil && ctx.Err() == nil && !errors.Is(err, ErrUnrepairable) {
 					r.counters.Errors.Add(1)
-					r.repeats.about(ctx, slog.LevelError, "repair of a damaged blob failed", d.Device, "blob", d.Ref.ID,
+					r.repeats.logLimited(ctx, slog.LevelError, "repair of a damaged blob failed", d.Device, "blob",
+						d.Ref.ID,
 						"err", err)
 				}
 			})

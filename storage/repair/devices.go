@@ -98,7 +98,7 @@ func (m *Manager) RemoveDevice(ctx context.Context, id blobref.DeviceID, force b
 	// for that.
 	closed := make(chan error, 1)
 	m.done.Go(func() {
-		dev, err := m.pool.RemoveDevice(m.life, id)
+		dev, err := m.pool.RemoveDevice(m.lifetime, id)
 		if err == nil {
 			err = dev.Close()
 		}
@@ -156,7 +156,7 @@ func (m *Manager) disconnect(old, rg *ring.Ring) {
 	for _, d := range old.All() {
 		if _, ok := rg.Device(d.ID); !ok && !m.mu.closed && m.isRemote(d.ID) {
 			m.done.Go(func() {
-				if dev, err := m.pool.RemoveDevice(m.life, d.ID); err == nil {
+				if dev, err := m.pool.RemoveDevice(m.lifetime, d.ID); err == nil {
 					_ = dev.Close()
 				}
 			})
@@ -306,14 +306,14 @@ func (m *Manager) returnAbsent(ctx context.Context, _ time.Time) {
 	if len(back) == 0 || !kv.Coordinates(ctx, m.cfg.Store) {
 		return
 	}
-	c := m.takeCensus(ctx, m.Ring())
+	c := m.takeInventory(ctx, m.Ring())
 	var returned []blobref.DeviceID
 	_, err := m.Change(ctx, func(b *ring.Builder) (err error) {
 		returned = nil
 		for _, d := range b.Devices() {
 			works := slices.ContainsFunc(back, func(u blobpool.DeviceUsage) bool { return u.Device.ID == d.ID })
 			if _, listed := c.held[d.ID]; works && listed && d.Absent {
-				returned, err = append(returned, d.ID), errors.Join(err, c.giveBack(b, d.ID))
+				returned, err = append(returned, d.ID), errors.Join(err, c.reactivate(b, d.ID))
 			}
 		}
 		if len(returned) == 0 {
@@ -328,8 +328,8 @@ func (m *Manager) returnAbsent(ctx context.Context, _ time.Time) {
 	}
 }
 
-// giveBack reactivates a failed device, and reassigns to it the partitions whose blobs it still holds.
-func (c *census) giveBack(b *ring.Builder, id blobref.DeviceID) error {
+// reactivate reactivates a failed device, and reassigns to it the partitions whose blobs it still holds.
+func (c *deviceInventory) reactivate(b *ring.Builder, id blobref.DeviceID) error {
 	var held []ring.Held
 	for g := range c.held[id] {
 		held = append(held, ring.Held{Partition: g.Partition, Fragment: g.Fragment})

@@ -51,22 +51,22 @@ func (f Forecast) fullest() (most DeviceForecast) {
 }
 
 const (
-	blobOverhead  = 2304 // header and trailer, and half a page
-	censusTimeout = 30 * time.Second
+	blobOverhead     = 2304 // header and trailer, and half a page
+	inventoryTimeout = 30 * time.Second
 )
 
-// census is an inventory of the blobs on all devices, built from their per-partition digests.
-type census struct {
+// deviceInventory is an inventory of the blobs on all devices, built from their per-partition digests.
+type deviceInventory struct {
 	held  map[blobref.DeviceID]blob.Digests // keyed by the devices that have responded
 	blobs blob.Digests                      // digests of each partition, small and large
 	codes map[blobref.Code]int64            // bytes of large blobs by erasure code; the zero code means replicas
 	usage []blobpool.DeviceUsage
 }
 
-func (m *Manager) takeCensus(ctx context.Context, rg *ring.Ring) census {
-	ctx, cancel := context.WithTimeout(ctx, censusTimeout)
+func (m *Manager) takeInventory(ctx context.Context, rg *ring.Ring) deviceInventory {
+	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
-	c := census{
+	c := deviceInventory{
 		held: make(map[blobref.DeviceID]blob.Digests), blobs: make(blob.Digests), codes: make(map[blobref.Code]int64),
 	}
 	var mu sync.Mutex
@@ -102,7 +102,7 @@ func (m *Manager) takeCensus(ctx context.Context, rg *ring.Ring) census {
 
 // count estimates the number and size of distinct blobs from the digests of their replicas and fragments, which may be
 // spread over old and new locations.
-func (c *census) count(rg *ring.Ring) {
+func (c *deviceInventory) count(rg *ring.Ring) {
 	larger := func(a, b blob.Digest) blob.Digest {
 		return blob.Digest{Blobs: max(a.Blobs, b.Blobs), Bytes: max(a.Bytes, b.Bytes)}
 	}
@@ -132,16 +132,16 @@ func (c *census) count(rg *ring.Ring) {
 }
 
 // hasLarge reports whether there may be blobs to which an erasure code applies.
-func (c *census) hasLarge(rg *ring.Ring) bool {
+func (c *deviceInventory) hasLarge(rg *ring.Ring) bool {
 	return len(c.codes) > 0 || !slices.ContainsFunc(rg.All(), func(d ring.Device) bool {
 		_, responds := c.held[d.ID]
-		return responds && d.Takes()
+		return responds && d.AcceptsData()
 	})
 }
 
 // conversion reports whether some large blobs must be converted to rg's erasure code or to replicas, and whether any
 // would then take more space.
-func (c *census) conversion(rg *ring.Ring) (pending, grows bool) {
+func (c *deviceInventory) conversion(rg *ring.Ring) (pending, grows bool) {
 	for code := range c.codes {
 		pending, grows = pending || code != rg.Code(), grows || expansion(rg, code) < expansion(rg, rg.Code())
 	}
@@ -153,7 +153,7 @@ func storedSize(g blob.Group, d blob.Digest) int64 {
 }
 
 // forecast returns the forecast for a fully rebalanced ring. spaceOf returns the free space of a new device.
-func (c *census) forecast(rg *ring.Ring, spaceOf func(ring.Device) int64) (f Forecast) {
+func (c *deviceInventory) forecast(rg *ring.Ring, spaceOf func(ring.Device) int64) (f Forecast) {
 	after := make(map[blobref.DeviceID]int64)
 	for g, d := range c.blobs {
 		ref := blobref.Ref{Partition: g.Partition}
@@ -162,7 +162,7 @@ func (c *census) forecast(rg *ring.Ring, spaceOf func(ring.Device) int64) (f For
 		}
 		for _, l := range blobpool.Placement(rg, ref) {
 			g.Fragment = blobref.Fragment{Code: l.Ref.Fragment.Code, Index: l.Ref.Fragment.Index}
-			if device, _ := rg.Device(l.Device); device.Takes() {
+			if device, _ := rg.Device(l.Device); device.AcceptsData() {
 				after[l.Device] += storedSize(g, d)
 				f.Bytes += max(0, storedSize(g, d)-storedSize(g, c.held[l.Device][g]))
 			}

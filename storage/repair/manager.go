@@ -60,12 +60,12 @@ type ManagerConfig struct {
 // Manager manages the ring of the metadata store, the pool that uses it, and the devices of this node. All methods are
 // safe for concurrent use.
 type Manager struct {
-	cfg    ManagerConfig
-	log    *slog.Logger
-	pool   *blobpool.Pool
-	life   context.Context // canceled by Close
-	cancel context.CancelFunc
-	done   sync.WaitGroup
+	cfg      ManagerConfig
+	log      *slog.Logger
+	pool     *blobpool.Pool
+	lifetime context.Context // canceled by Close
+	cancel   context.CancelFunc
+	done     sync.WaitGroup
 
 	changing lock.Mutex // serializes changes of this node's devices
 
@@ -121,8 +121,8 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 	if err := sub.Start(ctx); err != nil {
 		return nil, errors.Join(err, closeAll(devs))
 	}
-	m.life, m.cancel = context.WithCancel(context.Background())
-	m.done.Go(func() { sub.Run(m.life) })
+	m.lifetime, m.cancel = context.WithCancel(context.Background())
+	m.done.Go(func() { sub.Run(m.lifetime) })
 	return m, nil
 }
 
@@ -276,7 +276,7 @@ func (m *Manager) Stage(
 func drains(old, next *ring.Ring) bool {
 	return slices.ContainsFunc(next.All(), func(d ring.Device) bool {
 		was, _ := old.Device(d.ID)
-		return was.Takes() && !d.Takes() && d.State != ring.Failed
+		return was.AcceptsData() && !d.AcceptsData() && d.State != ring.Failed
 	})
 }
 
@@ -304,7 +304,7 @@ func (m *Manager) commit(
 	ctx context.Context, stage func(*kv.Batch) (*ring.Ring, *ring.Plan, error),
 ) (*ring.Plan, error) {
 	for {
-		if m.life.Err() != nil {
+		if m.lifetime.Err() != nil {
 			return nil, ErrClosed
 		}
 		batch := new(kv.Batch)

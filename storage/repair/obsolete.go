@@ -45,7 +45,8 @@ func (ps *pass) dropObsolete(ctx context.Context, h holders, counts *PassResult)
 		return true, !h.have.Readable()
 	}
 	live, err := r.liveness.Live(ctx, owner, ref)
-	if live || err != nil || r.doubt() != nil || r.counters.OrphansHeld.Load() > 0 || r.pool.Delete(ctx, ref) != nil {
+	if live || err != nil || r.checkOrphanRemoval() != nil || r.counters.OrphansHeld.Load() > 0 ||
+		r.pool.Delete(ctx, ref) != nil {
 		counts.Obsolete++
 	} else {
 		r.counters.OrphansRemoved.Add(1)

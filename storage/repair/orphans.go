@@ -34,16 +34,16 @@ const (
 const HeldOrphansPrefix = "repair.held."
 
 var (
-	// ErrDoubt wraps an error of Config.Doubt.
-	ErrDoubt = errors.New("orphan removal is paused")
+	// ErrOrphanRemovalPaused wraps an error of Config.CheckOrphanRemoval.
+	ErrOrphanRemovalPaused = errors.New("orphan removal is paused")
 	// ErrNoneHeld means that there are no held orphans to release.
 	ErrNoneHeld = errors.New("this node holds no orphans")
 )
 
-func (r *Repairer) doubt() error {
-	if r.cfg.Doubt != nil {
-		if err := r.cfg.Doubt(); err != nil {
-			return fmt.Errorf("%w: %w", ErrDoubt, err)
+func (r *Repairer) checkOrphanRemoval() error {
+	if r.cfg.CheckOrphanRemoval != nil {
+		if err := r.cfg.CheckOrphanRemoval(); err != nil {
+			return fmt.Errorf("%w: %w", ErrOrphanRemovalPaused, err)
 		}
 	}
 	return nil
@@ -81,7 +81,7 @@ func (s *orphanSearch) walk(ctx context.Context, dev blobpool.Local, p *blob.Pro
 		// Skip recent blobs. A walk can take days, so only a creation time far in the future is attributed to a wrong
 		// clock.
 		young := now.Sub(in.Created) < r.cfg.OrphanGrace && in.Created.Sub(now)-time.Since(began) < r.cfg.OrphanGrace
-		if err := r.doubt(); err != nil || young || !r.asks(ctx, in.Ref, dev.ID()) {
+		if err := r.checkOrphanRemoval(); err != nil || young || !r.checksOrphan(ctx, in.Ref, dev.ID()) {
 			return 0, err
 		}
 		owner, err := dev.Inspect(ctx, in, false)
@@ -209,7 +209,7 @@ func (s *orphanSearch) remove(ctx context.Context, c candidate) error {
 	if err != nil && !errors.Is(err, blobpool.ErrNotFound) {
 		s.result.Unknown++
 	}
-	if stop := cmp.Or(ctx.Err(), r.doubt()); live || err != nil || stop != nil {
+	if stop := cmp.Or(ctx.Err(), r.checkOrphanRemoval()); live || err != nil || stop != nil {
 		return stop
 	}
 	// A device that is down keeps its replica. A later search finds it there.
@@ -258,8 +258,8 @@ func (r *Repairer) holdOrphans(ctx context.Context, bodies int64) error {
 }
 
 // ReleaseOrphans lets the next searches remove the blobs that are held, and returns their number. A search that finds
-// more holds them again, and so may a search after a restart. The error is ErrNoneHeld, ErrDoubt or one of the metadata
-// store.
+// more holds them again, and so may a search after a restart. The error is ErrNoneHeld, ErrOrphanRemovalPaused or one
+// of the metadata store.
 func (r *Repairer) ReleaseOrphans(ctx context.Context) (int64, error) {
 	held := r.counters.OrphansHeld.Load() // what the operator has seen, and not what a running search will find
 	if held == 0 {
@@ -267,7 +267,7 @@ func (r *Repairer) ReleaseOrphans(ctx context.Context) (int64, error) {
 	}
 	r.passes.orphan.Lock()
 	defer r.passes.orphan.Unlock()
-	if err := r.doubt(); err != nil {
+	if err := r.checkOrphanRemoval(); err != nil {
 		return 0, err
 	}
 	if err := r.holdOrphans(ctx, 0); err != nil {

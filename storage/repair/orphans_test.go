@@ -83,11 +83,12 @@ func TestOrdinaryOrphansAreNotHeld(t *testing.T) {
 func TestNoOrphanIsRemovedInDoubt(t *testing.T) {
 	mc := newMachine(t, 1, 1)
 	doubt := errors.New("the index is incomplete")
-	mc.rcfg.Doubt = func() error { return doubt }
+	mc.rcfg.CheckOrphanRemoval = func() error { return doubt }
 	mc.stop()
 	mc.start()
 	mc.withoutRecords(1)
-	if _, err := mc.rep.CollectOrphansOnce(mc.ctx, time.Now().Add(25*time.Hour)); !errors.Is(err, repair.ErrDoubt) {
+	if _, err := mc.rep.CollectOrphansOnce(mc.ctx, time.Now().Add(25*time.Hour)); !errors.Is(err,
+		repair.ErrOrphanRemovalPaused) {
 		t.Errorf("the search returned %v, want ErrDoubt", err)
 	}
 	doubt = nil

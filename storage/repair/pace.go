@@ -43,8 +43,8 @@ func (l *load) busy() bool     { return recent(&l.here) || recent(&l.elsewhere) 
 // CountRequest tells the repairer that this node has served a request of a client.
 func (r *Repairer) CountRequest() { r.load.requests.Add(1) }
 
-// NoteBusyNode tells the repairer that another node reports Status.Busy. All nodes share the devices, so all yield.
-func (r *Repairer) NoteBusyNode() { r.load.elsewhere.Store(time.Now().UnixNano()) }
+// RecordBusyNode tells the repairer that another node reports Status.Busy. All nodes share the devices, so all yield.
+func (r *Repairer) RecordBusyNode() { r.load.elsewhere.Store(time.Now().UnixNano()) }
 
 // watch measures the load, and starts the replicator again when the partitions of this node or their priorities may
 // have changed.
@@ -62,7 +62,8 @@ func (r *Repairer) watch(ctx context.Context) {
 			r.Wake()
 		}
 		// While a device does not work, every write defers something, and passes repeat by themselves.
-		if n := r.counters.Deferred.Load(); n != deferred && kv.Alone(r.store) && r.counters.Misplaced.Load() == 0 &&
+		if n := r.counters.Deferred.Load(); n != deferred && kv.Standalone(r.store) &&
+			r.counters.Misplaced.Load() == 0 &&
 			time.Since(woken) > busyFor {
 			deferred, woken = n, time.Now()
 			r.Wake()

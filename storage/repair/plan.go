@@ -16,15 +16,15 @@ import (
 // makes unnecessary. So nodes with the same ring never delete what another node relies on, even if they disagree about
 // which devices work. Nodes with different rings are kept apart by blob.Device.Fence.
 type planner struct {
-	ring     *ring.Ring
-	writable map[blobref.DeviceID]bool
-	cramped  map[blobref.DeviceID]bool // see crampedDevices
-	outage   bool                      // a device does not work, and is not marked failed yet
+	ring       *ring.Ring
+	writable   map[blobref.DeviceID]bool
+	nearlyFull map[blobref.DeviceID]bool // see nearlyFullDevices
+	outage     bool                      // a device does not work, and is not marked failed yet
 }
 
 func newPlanner(pool *blobpool.Pool) planner {
 	usage := pool.Usage()
-	p := planner{ring: pool.Ring(), writable: make(map[blobref.DeviceID]bool), cramped: crampedDevices(usage)}
+	p := planner{ring: pool.Ring(), writable: make(map[blobref.DeviceID]bool), nearlyFull: nearlyFullDevices(usage)}
 	for _, u := range usage {
 		p.writable[u.Device.ID] = u.Works && (u.Blob.Total == 0 || u.Blob.Free > 0)
 		p.outage = p.outage || !u.Works && u.Device.State != ring.Failed
@@ -32,16 +32,17 @@ func newPlanner(pool *blobpool.Pool) planner {
 	return p
 }
 
-// crampedDevices returns the devices of which less than a tenth is free. That space is kept for clients and rebuilds.
-func crampedDevices(usage []blobpool.DeviceUsage) map[blobref.DeviceID]bool {
+// nearlyFullDevices returns the devices of which less than a tenth is free. That space is kept for clients and
+// rebuilds.
+func nearlyFullDevices(usage []blobpool.DeviceUsage) map[blobref.DeviceID]bool {
 	all := make(map[blobref.DeviceID]bool)
 	for _, u := range usage {
-		all[u.Device.ID] = cramped(u)
+		all[u.Device.ID] = nearlyFull(u)
 	}
 	return all
 }
 
-func cramped(u blobpool.DeviceUsage) bool { return u.Blob.Free < u.Blob.Total/10 }
+func nearlyFull(u blobpool.DeviceUsage) bool { return u.Blob.Free < u.Blob.Total/10 }
 
 // plan is the next step for a blob. write lists the replicas or fragments to create, and surplus those to delete.
 // Nothing is surplus until there is nothing left to write.
@@ -94,7 +95,9 @@ func (pl planner) device(l blobpool.Location) *ring.Device {
 func (pl planner) notFailed(l blobpool.Location) bool { return pl.device(l).State != ring.Failed }
 
 // leaving reports whether a location is on a working device that is to become empty.
-func (pl planner) leaving(l blobpool.Location) bool { return pl.notFailed(l) && !pl.device(l).Takes() }
+func (pl planner) leaving(l blobpool.Location) bool {
+	return pl.notFailed(l) && !pl.device(l).AcceptsData()
+}
 
 // plan returns the next step for a blob, given its current locations. have must not be empty.
 func (pl planner) plan(have blobpool.Locations) plan {
@@ -127,7 +130,7 @@ func (pl planner) plan(have blobpool.Locations) plan {
 	held := rg.Paused() && pl.complete(have.Filter(pl.notFailed))
 	// A node restart makes all blobs look under-replicated, which must not let conversions fill the disks.
 	p.needsSpace = !held && p.grows && (!p.short || pl.outage) &&
-		slices.ContainsFunc(p.write, func(l blobpool.Location) bool { return pl.cramped[l.Device] })
+		slices.ContainsFunc(p.write, func(l blobpool.Location) bool { return pl.nearlyFull[l.Device] })
 	if held || p.needsSpace {
 		p.write, p.blocked = nil, p.blocked+len(p.write)
 	}
@@ -174,7 +177,7 @@ func (pl planner) missing(want, have blobpool.Locations) (write blobpool.Locatio
 func (pl planner) evacuation(have blobpool.Locations) plan {
 	p := plan{tolerates: -1, short: true}
 	places := blobpool.Placement(pl.ring, have[0].Ref.Blob()).Filter(func(l blobpool.Location) bool {
-		return pl.device(l).Takes()
+		return pl.device(l).AcceptsData()
 	})
 	for _, l := range have.Filter(pl.leaving) {
 		if len(places) == 0 {

@@ -248,9 +248,9 @@ func (r *Repairer) lock(id blobref.ID) func() {
 	return m.Unlock
 }
 
-// giveUp remembers that a replica cannot be repaired now, so that reads of it do not start another attempt for some
-// minutes.
-func (r *Repairer) giveUp(k unrepairableKey) {
+// markUnrepairable remembers that a replica cannot be repaired now, so that reads of it do not start another attempt
+// for some minutes.
+func (r *Repairer) markUnrepairable(k unrepairableKey) {
 	const most, pause = 4096, 5 * time.Minute
 	r.unrepairable.Lock()
 	defer r.unrepairable.Unlock()
@@ -260,7 +260,7 @@ func (r *Repairer) giveUp(k unrepairableKey) {
 	r.unrepairable.until[k] = time.Now().Add(pause)
 }
 
-func (r *Repairer) givenUp(k unrepairableKey) bool {
+func (r *Repairer) isUnrepairable(k unrepairableKey) bool {
 	r.unrepairable.Lock()
 	defer r.unrepairable.Unlock()
 	return time.Now().Before(r.unrepairable.until[k])

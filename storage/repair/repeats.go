@@ -32,8 +32,8 @@ type repeat struct {
 	since int // messages omitted since the last one was logged
 }
 
-// about logs msg for a device, unless this was done recently.
-func (r *repeats) about(ctx context.Context, level slog.Level, msg string, device blobref.DeviceID, args ...any) {
+// logLimited logs msg for a device, unless this was done recently.
+func (r *repeats) logLimited(ctx context.Context, level slog.Level, msg string, device blobref.DeviceID, args ...any) {
 	now := time.Now()
 	r.mu.Lock()
 	if r.last == nil {

@@ -78,7 +78,7 @@ func (ps *pass) noCounts() PassResult {
 }
 
 func (ps *pass) plan(have blobpool.Locations) plan {
-	evacuate := !have.Readable() && !ps.blind()
+	evacuate := !have.Readable() && !ps.hasUnreadableDevice()
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if evacuate {
@@ -88,10 +88,10 @@ func (ps *pass) plan(have blobpool.Locations) plan {
 }
 
 func (ps *pass) measureSpace() {
-	cramped := crampedDevices(ps.r.pool.Usage())
+	cramped := nearlyFullDevices(ps.r.pool.Usage())
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	ps.planner.cramped = cramped
+	ps.planner.nearlyFull = cramped
 }
 
 // run repairs the partitions in priority order. A partition is listed again for each priority at which it has work, and
@@ -114,7 +114,7 @@ func (ps *pass) run(ctx context.Context) {
 		pace.wait()
 		ps.deleteSurplus(ctx)
 	}
-	if ps.r.pool.Shared() && ps.blind() {
+	if ps.r.pool.Shared() && ps.hasUnreadableDevice() {
 		ps.result.Left = max(ps.result.Left, 1)
 	}
 }
@@ -158,7 +158,7 @@ func (ps *pass) place(ctx context.Context, h holders, next plan, count bool) {
 	}
 	// What was written just now is not in h.have, and needs no check.
 	old := next.replacements(h.have).Filter(ps.planner.notFailed)
-	gone := h.stale && len(next.surplus) > 0 && !ps.r.stillThere(ctx, h.have)
+	gone := h.stale && len(next.surplus) > 0 && !ps.r.stillPresent(ctx, h.have)
 	if keep && (gone || len(ps.r.intact(ctx, old)) < len(old)) {
 		next.surplus, next.blocked = nil, next.blocked+len(next.surplus)
 	}
@@ -213,7 +213,7 @@ func (ps *pass) deleteSurplus(ctx context.Context) {
 		}
 		if !errors.Is(err, blob.ErrFenced) && ctx.Err() == nil {
 			r.counters.ReplicateFailed.Add(1)
-			r.repeats.about(ctx, slog.LevelWarn, "misplaced replicas could not be removed", id, "err", err)
+			r.repeats.logLimited(ctx, slog.LevelWarn, "misplaced replicas could not be removed", id, "err", err)
 		}
 		ps.mu.Lock()
 		ps.result.Left += int64(len(refs))
@@ -236,7 +236,8 @@ func (r *Repairer) rebuild(ctx context.Context, from, to blobpool.Locations) (do
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, blob.ErrBusy) && !errors.Is(err, blobpool.ErrNotFound) {
 		r.counters.ReplicateFailed.Add(1)
-		r.repeats.about(ctx, slog.LevelWarn, "blob could not be copied", to[0].Device, "blob", to[0].Ref.ID, "err", err)
+		r.repeats.logLimited(ctx, slog.LevelWarn, "blob could not be copied", to[0].Device, "blob", to[0].Ref.ID,
+			"err", err)
 	}
 	for _, l := range done {
 		r.counters.ReplicatedBlobs.Add(1)
@@ -245,7 +246,7 @@ func (r *Repairer) rebuild(ctx context.Context, from, to blobpool.Locations) (do
 	// If the blob was deleted in the meantime, delete what was written, too. If it is deleted even later, the new
 	// copies become orphans. Skip this in a cluster, where another node may have deleted the sources as surplus after
 	// seeing the new copies.
-	if kv.Alone(r.store) && !r.pool.Shared() && len(done) > 0 {
+	if kv.Standalone(r.store) && !r.pool.Shared() && len(done) > 0 {
 		if _, gone := r.pool.Owner(ctx, from); errors.Is(gone, blobpool.ErrNotFound) {
 			for _, l := range done {
 				gone = errors.Join(gone, r.pool.DeleteSurplus(ctx, l.Device, r.pool.Ring().Version(), l.Ref))

@@ -46,18 +46,18 @@ func (m *Manager) Propose(
 	ctx context.Context, batch *kv.Batch, change func(*ring.Builder) error,
 ) (p Proposal, err error) {
 	var old *ring.Ring
-	var c census
+	var c deviceInventory
 	p.Ring, p.Plan, err = m.Stage(ctx, batch, func(b *ring.Builder) error {
 		if err := change(b); err != nil {
 			return err
 		}
 		old = m.Ring()
-		if c = m.takeCensus(ctx, old); !c.hasLarge(old) {
+		if c = m.takeInventory(ctx, old); !c.hasLarge(old) {
 			b.ChooseCode()
 		}
 		for _, d := range b.Devices() {
 			if was, _ := old.Device(d.ID); was.State == ring.Failed && d.State == ring.Active {
-				if err := c.giveBack(b, d.ID); err != nil {
+				if err := c.reactivate(b, d.ID); err != nil {
 					return err
 				}
 			}
@@ -65,7 +65,7 @@ func (m *Manager) Propose(
 		// Take all rebalancing steps at once. A later step would otherwise wait for the conversion or for free space,
 		// although that step may be the one that frees space.
 		pending, _ := c.conversion(old)
-		if pending || len(c.codes) > 0 && b.Code() != old.Code() || slices.ContainsFunc(c.usage, cramped) {
+		if pending || len(c.codes) > 0 && b.Code() != old.Code() || slices.ContainsFunc(c.usage, nearlyFull) {
 			b.Finish()
 		}
 		return nil
@@ -80,7 +80,7 @@ func (m *Manager) Propose(
 }
 
 // forecast returns the forecast for rg once it is fully rebalanced.
-func (m *Manager) forecast(c *census, rg *ring.Ring) Forecast {
+func (m *Manager) forecast(c *deviceInventory, rg *ring.Ring) Forecast {
 	b := rg.Edit()
 	if len(c.blobs) > 0 {
 		b.Finish()
@@ -96,12 +96,12 @@ func (m *Manager) forecast(c *census, rg *ring.Ring) Forecast {
 }
 
 // refusal returns why a proposal is refused, or "".
-func (m *Manager) refusal(c *census, old *ring.Ring, p Proposal) string {
+func (m *Manager) refusal(c *deviceInventory, old *ring.Ring, p Proposal) string {
 	next, fullest := p.Ring, p.Forecast.fullest()
 	converts := next.Code() != old.Code() && len(c.codes) > 0
 	drained := slices.ContainsFunc(c.usage, func(u blobpool.DeviceUsage) bool {
 		d, _ := next.Device(u.Device.ID)
-		return u.Works && u.Device.Takes() && !d.Takes() && d.State != ring.Failed
+		return u.Works && u.Device.AcceptsData() && !d.AcceptsData() && d.State != ring.Failed
 	})
 	weighted := slices.ContainsFunc(next.All(), func(d ring.Device) bool {
 		was, _ := old.Device(d.ID)

@@ -7,10 +7,11 @@ import (
 
 // Observer receives the background workers' results, for the server's status report. Its methods must not block.
 type Observer interface {
-	// NoteRound records the result of a worker's round.
-	NoteRound(name string, err error)
-	// NoteQueue records since when entries have been waiting in a queue. oldest is the zero time if none is waiting.
-	NoteQueue(name string, id any, oldest time.Time)
+	// RecordRound records the result of a worker's round.
+	RecordRound(name string, err error)
+	// RecordQueueAge records since when entries have been waiting in a queue. oldest is the zero time if none is
+	// waiting.
+	RecordQueueAge(name string, id any, oldest time.Time)
 }
 
 // soonestRetry is the least pause after a round that has failed, unless the worker's interval is shorter.
@@ -29,7 +30,7 @@ type rounds struct {
 func (w *rounds) run(ctx context.Context, interval time.Duration, f func(context.Context) error) time.Duration {
 	note := func(err error) {
 		if w.cfg.Observer != nil {
-			w.cfg.Observer.NoteRound("repair-"+w.name, err)
+			w.cfg.Observer.RecordRound("repair-"+w.name, err)
 		}
 	}
 	began, further := time.Now(), time.AfterFunc(2*w.took+soonestRetry, func() { note(nil) })
@@ -45,13 +46,13 @@ func (w *rounds) run(ctx context.Context, interval time.Duration, f func(context
 	return min(interval, max(soonestRetry, 2*w.took))
 }
 
-// noteEntries tells the Observer whether due garbage collection entries are waiting.
-func (r *Repairer) noteEntries(waiting bool) {
+// recordBacklog tells the Observer whether due garbage collection entries are waiting.
+func (r *Repairer) recordBacklog(waiting bool) {
 	var oldest time.Time
 	if waiting {
 		oldest = time.Unix(0, 0) // the observer counts from the first such report
 	}
 	if r.cfg.Observer != nil {
-		r.cfg.Observer.NoteQueue("repair-collect", nil, oldest)
+		r.cfg.Observer.RecordQueueAge("repair-collect", nil, oldest)
 	}
 }

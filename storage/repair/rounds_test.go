@@ -16,7 +16,7 @@ type failedRounds struct {
 	atomic.Int32
 }
 
-func (f *failedRounds) NoteRound(_ string, err error) {
+func (f *failedRounds) RecordRound(_ string, err error) {
 	f.Add(1)
 	if err == nil {
 		f.Store(0)

@@ -54,7 +54,7 @@ func (p *partition) add(id blobref.DeviceID, g blob.Group, d blob.Digest) {
 func (r *Repairer) ownPartitions(ctx context.Context, rg *ring.Ring) PartitionSet {
 	own, local, working := make(PartitionSet, (rg.Partitions()+7)/8), r.pool.Local(), r.workingDevices()
 	works := func(id blobref.DeviceID) bool { _, ok := slices.BinarySearch(working, id); return ok }
-	spread := !kv.Alone(r.store)
+	spread := !kv.Standalone(r.store)
 	all := !spread && kv.Coordinates(ctx, r.store)
 	for p := range blobref.Partition(rg.Partitions()) {
 		ids := slices.DeleteFunc(slices.Clone(rg.Devices(p)), func(id blobref.DeviceID) bool { return !works(id) })
@@ -160,7 +160,7 @@ func (ps *pass) readDigests(ctx context.Context) map[blobref.Partition]*partitio
 type holders struct {
 	have    blobpool.Locations
 	created time.Time // creation time of the oldest replica or fragment
-	stale   bool      // the listing is older than listingLife
+	stale   bool      // the listing is older than listingTTL
 }
 
 // list returns the blobs of a partition.
@@ -202,7 +202,7 @@ func (ps *pass) each(ctx context.Context, ids []blobref.DeviceID, f func(blobpoo
 				err = f(dev)
 			}
 			if err != nil && ctx.Err() == nil {
-				ps.r.repeats.about(ctx, slog.LevelWarn, "the replicator skips a device that cannot be listed", id,
+				ps.r.repeats.logLimited(ctx, slog.LevelWarn, "the replicator skips a device that cannot be listed", id,
 					"err", err)
 				ps.mu.Lock()
 				defer ps.mu.Unlock()
@@ -220,8 +220,8 @@ func (ps *pass) responds(id blobref.DeviceID) bool {
 	return slices.Contains(ps.attached, id) && !slices.Contains(ps.unreadable, id)
 }
 
-// blind reports whether a device that has not failed could not be read. It may have any blob.
-func (ps *pass) blind() bool {
+// hasUnreadableDevice reports whether a device that has not failed could not be read. It may have any blob.
+func (ps *pass) hasUnreadableDevice() bool {
 	return slices.ContainsFunc(ps.ring.All(), func(d ring.Device) bool {
 		return d.State != ring.Failed && !ps.responds(d.ID)
 	})

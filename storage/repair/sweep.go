@@ -23,8 +23,8 @@ const (
 	windowBlobs, sweepWindows = 1 << 17, 64
 	// prefetchCost is the size of a batch, which stays in the page cache until it is repaired.
 	prefetchCost = 64 << 20
-	// listingLife is the time after which a listing no longer justifies the deletion of a surplus.
-	listingLife = time.Minute
+	// listingTTL is the time after which a listing no longer justifies the deletion of a surplus.
+	listingTTL = time.Minute
 )
 
 // sweep writes the missing replicas and fragments of the blobs with the given priority, oldest first. It does not
@@ -97,7 +97,7 @@ func (ps *pass) repairWindow(ctx context.Context, window []holders, listed time.
 	}()
 	for batch := range batches {
 		for _, h := range batch {
-			h.stale = time.Since(listed) > listingLife
+			h.stale = time.Since(listed) > listingTTL
 			ps.repair(ctx, h, ps.plan(h.have), false, pace)
 		}
 	}
@@ -130,8 +130,8 @@ func (ps *pass) prefetch(ctx context.Context, blobs []holders) (n int) {
 	return n
 }
 
-// stillThere reports whether the devices still have all the locations.
-func (r *Repairer) stillThere(ctx context.Context, ls blobpool.Locations) bool {
+// stillPresent reports whether the devices still have all the locations.
+func (r *Repairer) stillPresent(ctx context.Context, ls blobpool.Locations) bool {
 	return !slices.ContainsFunc(ls, func(l blobpool.Location) bool {
 		dev, release, ok := r.pool.Acquire(l.Device)
 		if !ok {

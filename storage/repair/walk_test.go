@@ -52,7 +52,7 @@ func TestResumedSearchCountsTheOrphansBeforeTheRestart(t *testing.T) {
 	mc.fill(5)
 	mc.withoutRecords(20)
 	ctx, cancel := context.WithCancel(mc.ctx)
-	mc.rcfg.OrphanGrace, mc.rcfg.Doubt = 0, func() error {
+	mc.rcfg.OrphanGrace, mc.rcfg.CheckOrphanRemoval = 0, func() error {
 		if mc.rep.Counters().OrphansChecked.Load() == 15 {
 			cancel()
 		}

@@ -10,11 +10,11 @@ func (l *layout) disperse() {
 			continue
 		}
 		row := l.row(p)
-		l.look(row)
+		l.selectPartition(row)
 		if l.penalty() > 0 {
 			l.disperseOne(p, row)
 		}
-		l.unlook(row)
+		l.deselectPartition(row)
 	}
 }
 
@@ -24,7 +24,7 @@ func (l *layout) disperseOne(p int, row []int32) {
 	for i, a := range row {
 		for b := range l.devices {
 			b := int32(b)
-			if !l.devices[b].Takes() || has(row, b) {
+			if !l.devices[b].AcceptsData() || has(row, b) {
 				continue
 			}
 			delta := l.delta(a, b)
@@ -40,7 +40,7 @@ func (l *layout) disperseOne(p int, row []int32) {
 	if slot < 0 {
 		return
 	}
-	l.unlook(row)
+	l.deselectPartition(row)
 	l.set(row, slot, to)
 	l.frozen[p] = true
 }
@@ -77,7 +77,7 @@ func (l *layout) direct(held [][]int32) {
 				continue
 			}
 			row := l.row(p)
-			l.look(row)
+			l.selectPartition(row)
 			best, bestDelta := int32(none), 0
 			for b := range l.devices {
 				b := int32(b)
@@ -92,7 +92,7 @@ func (l *layout) direct(held [][]int32) {
 					best, bestDelta = b, delta
 				}
 			}
-			l.unlook(row)
+			l.deselectPartition(row)
 			if best != none {
 				l.move(held, p, a, best)
 			}
@@ -125,7 +125,7 @@ func (l *layout) chains(held [][]int32) {
 
 // tolerance returns by how many replicas a device may miss its target before a chain of moves is worthwhile.
 func (l *layout) tolerance(d int32) int {
-	if l.isFresh || !l.devices[d].Takes() {
+	if l.isFresh || !l.devices[d].AcceptsData() {
 		return 0
 	}
 	return max(1, l.leaf[d].target/500)
@@ -159,7 +159,7 @@ func (l *layout) augment(held [][]int32, a int32, closed []bool, take func(int32
 	queue := []int32{a}
 	var open []int32 // devices not visited yet
 	for d := range l.devices {
-		if b := int32(d); b != a && l.devices[b].Takes() && !closed[b] {
+		if b := int32(d); b != a && l.devices[b].AcceptsData() && !closed[b] {
 			open = append(open, b)
 		}
 	}
@@ -171,7 +171,7 @@ func (l *layout) augment(held [][]int32, a int32, closed []bool, take func(int32
 				continue
 			}
 			row := l.row(int(p))
-			l.look(row)
+			l.selectPartition(row)
 			rest := open[:0]
 			goal := int32(none)
 			for _, b := range open {
@@ -186,7 +186,7 @@ func (l *layout) augment(held [][]int32, a int32, closed []bool, take func(int32
 				}
 			}
 			open = rest
-			l.unlook(row)
+			l.deselectPartition(row)
 			if goal != none {
 				for b := goal; b != a; {
 					s := came[b]
@@ -221,7 +221,7 @@ func used(came []step, a, x, p int32) bool {
 func (l *layout) evacuate(held [][]int32) {
 	for d := range l.devices {
 		a := int32(d)
-		if l.devices[d].Takes() {
+		if l.devices[d].AcceptsData() {
 			continue
 		}
 		for i := 0; i < len(held[a]) && l.over(a) > 0; i++ {
@@ -230,11 +230,11 @@ func (l *layout) evacuate(held [][]int32) {
 			if l.frozen[p] || !has(row, a) {
 				continue
 			}
-			l.look(row)
+			l.selectPartition(row)
 			best, bestDelta := int32(none), 0
 			for b := range l.devices {
 				b := int32(b)
-				if !l.devices[b].Takes() || has(row, b) {
+				if !l.devices[b].AcceptsData() || has(row, b) {
 					continue
 				}
 				delta := l.delta(a, b)
@@ -242,7 +242,7 @@ func (l *layout) evacuate(held [][]int32) {
 					best, bestDelta = b, delta
 				}
 			}
-			l.unlook(row)
+			l.deselectPartition(row)
 			if best != none {
 				l.move(held, p, a, best)
 			}

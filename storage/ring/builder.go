@@ -15,8 +15,8 @@ import (
 var (
 	// ErrNoDevice means that the device is not in the ring.
 	ErrNoDevice = errors.New("ring: no such device")
-	// ErrNoPlace means that the change would leave no device that accepts data.
-	ErrNoPlace = errors.New("ring: no device would be left to take data")
+	// ErrNoWritableDevice means that the change would leave no device that accepts data.
+	ErrNoWritableDevice = errors.New("ring: no device would be left to take data")
 	// ErrInvalid means that a value is out of range.
 	ErrInvalid = errors.New("ring: invalid")
 )
@@ -262,8 +262,8 @@ func (b *Builder) find(id blobref.DeviceID) (int, error) {
 // build the ring and discard it. If Plan.Pending is not zero, further steps (an Edit without changes, after the window
 // or Settle) bring the ring closer to its targets.
 func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
-	if !slices.ContainsFunc(b.devices, func(d Device) bool { return d.Takes() }) {
-		return nil, nil, ErrNoPlace
+	if !slices.ContainsFunc(b.devices, func(d Device) bool { return d.AcceptsData() }) {
+		return nil, nil, ErrNoWritableDevice
 	}
 	next, plan := b.step(now, seed)
 	if b.prev == nil || !b.finish && !b.paused {
@@ -297,7 +297,7 @@ func (b *Builder) step(now time.Time, seed uint64) (*Ring, *Plan) {
 		}
 		l.load(b.prev, moved)
 		for i, d := range b.devices {
-			l.giveBack(int32(i), b.held[d.ID])
+			l.reassign(int32(i), b.held[d.ID])
 		}
 		l.replaceGone()
 		l.disperse()

@@ -65,7 +65,7 @@ func (b *Builder) Code() blobref.Code {
 	before := b.prev.domains.capacity(b.prev.devices, MaxDevices, true)
 	grows := slices.ContainsFunc(b.devices, func(d Device) bool {
 		was, _ := b.prev.Device(d.ID)
-		return d.Takes() && !was.Takes()
+		return d.AcceptsData() && !was.AcceptsData()
 	})
 	switch {
 	case b.choose, min(next.replicas, b.prev.replicas) < 2, best.Valid() && best == next.coding.Code:
@@ -215,7 +215,8 @@ func (ds domains) fits(d int, row []int, slot int, c blobref.Code) bool {
 func (ds domains) capacity(devices []Device, perZone int, withFailed bool) (n int) {
 	used, inZone := make([]bool, len(devices)), make([]int, len(devices))
 	for i, d := range devices {
-		if (d.Takes() || withFailed && d.counts()) && !used[ds.of[i]] && (!ds.zoned || inZone[ds.zone[i]] < perZone) {
+		if (d.AcceptsData() || withFailed && d.counts()) && !used[ds.of[i]] &&
+			(!ds.zoned || inZone[ds.zone[i]] < perZone) {
 			used[ds.of[i]] = true
 			inZone[ds.zone[i]]++
 			n++

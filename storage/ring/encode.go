@@ -245,7 +245,7 @@ func (r *Ring) check() error {
 			return fmt.Errorf("%w: device ids not ascending at %d", ErrCorrupt, d.ID)
 		}
 		last = d.ID
-		if d.Takes() {
+		if d.AcceptsData() {
 			takes++
 		}
 	}

@@ -27,7 +27,7 @@ func newFragmentLayout(prev, next *Ring) *fragmentLayout {
 	l.subtractShares()
 	for p := 0; prev != nil && p < next.Partitions(); p++ {
 		for slot, d := range next.indexes(prev.FragmentDevices(blobref.Partition(p))) {
-			if slot < l.width && d != none && next.devices[d].Takes() && l.fits(p, slot, d) {
+			if slot < l.width && d != none && next.devices[d].AcceptsData() && l.fits(p, slot, d) {
 				l.set(p, slot, d)
 			}
 		}
@@ -48,7 +48,7 @@ func (l *fragmentLayout) subtractShares() {
 		return all[n]
 	}
 	for i, d := range r.devices {
-		if d.Takes() {
+		if d.AcceptsData() {
 			zone := child(root, zones, r.domains.zone[i])
 			zone.weight += d.Weight
 			child(zone, domains, r.domains.of[i]).weight += d.Weight
@@ -66,7 +66,7 @@ func (l *fragmentLayout) subtractShares() {
 		})
 	for i, d := range r.devices {
 		t := domains[r.domains.of[i]]
-		if d.Takes() {
+		if d.AcceptsData() {
 			l.over[i] -= float64(r.Partitions()) * t.share * d.Weight / t.weight
 		}
 	}
@@ -187,7 +187,7 @@ func (b *Builder) placeFragments(next *Ring, rng *rand.Rand) {
 		if !same { // the same devices as far as possible, because readers look there first
 			rng.Shuffle(len(row), func(i, j int) { row[i], row[j] = row[j], row[i] })
 		}
-		l.fill(p, rng, func(_ int, d *Device) bool { return d.Takes() })
+		l.fill(p, rng, func(_ int, d *Device) bool { return d.AcceptsData() })
 	}
 	if !same {
 		l.empty = slices.Repeat([]bool{true}, len(l.empty))

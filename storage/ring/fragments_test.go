@@ -160,7 +160,7 @@ func TestRandomChangesKeepFragmentsApart(t *testing.T) {
 				_, err := b.Add(ring.Device{Zone: fmt.Sprint(n % zones), Node: fmt.Sprint(n), Weight: weight})
 				return err
 			})
-			zoned := slices.ContainsFunc(r.All(), func(d ring.Device) bool { return d.Takes() && d.Zone != "0" })
+			zoned := slices.ContainsFunc(r.All(), func(d ring.Device) bool { return d.AcceptsData() && d.Zone != "0" })
 			zoned = zoned && (!keepCode || r.Code() == r.BestCode())
 			for p := range blobref.Partition(r.Partitions()) {
 				ids, inZone := r.FragmentDevices(p), make(map[string]uint8)

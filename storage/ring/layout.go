@@ -26,7 +26,7 @@ type layout struct {
 	isFresh      bool    // no replica is placed yet, so moves cost nothing
 	rng          *rand.Rand
 
-	// The numbers of replicas per zone and node of the current partition; see look.
+	// The numbers of replicas per zone and node of the current partition; see selectPartition.
 	inZone, inNode []int
 }
 
@@ -71,8 +71,9 @@ func (l *layout) set(row []int32, slot int, d int32) {
 	}
 }
 
-// look makes a partition the current one by counting its replicas per zone and node. unlook resets the counts.
-func (l *layout) look(row []int32) {
+// selectPartition makes a partition the current one by counting its replicas per zone and node. unlook resets the
+// counts.
+func (l *layout) selectPartition(row []int32) {
 	for _, d := range row {
 		if d != none {
 			l.inZone[l.zoneOf[d]]++
@@ -81,7 +82,7 @@ func (l *layout) look(row []int32) {
 	}
 }
 
-func (l *layout) unlook(row []int32) {
+func (l *layout) deselectPartition(row []int32) {
 	for _, d := range row {
 		if d != none {
 			l.inZone[l.zoneOf[d]] = 0
@@ -210,7 +211,7 @@ func (l *layout) load(prev *Ring, moved []uint32) {
 				row[i], d = d, none
 			}
 			if d != none {
-				l.squeeze(row, d)
+				l.dropWorstReplica(row, d)
 				l.frozen[p] = true
 			}
 		}
@@ -222,16 +223,16 @@ func (l *layout) load(prev *Ring, moved []uint32) {
 	}
 }
 
-// squeeze drops the worst of the replicas in row and d after the replica count was lowered. It prefers a replica on a
-// draining device, then one that harms the dispersion, then one on a device above its target.
-func (l *layout) squeeze(row []int32, d int32) {
+// dropWorstReplica drops the worst of the replicas in row and d after the replica count was lowered. It prefers a
+// replica on a draining device, then one that harms the dispersion, then one on a device above its target.
+func (l *layout) dropWorstReplica(row []int32, d int32) {
 	all := append(append(make([]int32, 0, MaxReplicas+1), row...), d)
-	l.look(all)
-	defer l.unlook(all)
+	l.selectPartition(all)
+	defer l.deselectPartition(all)
 	worst, worstKey := 0, [3]int{}
 	for i, x := range all {
 		key := [3]int{0, -l.delta(x, none), l.leaf[x].current - l.leaf[x].target}
-		if !l.devices[x].Takes() {
+		if !l.devices[x].AcceptsData() {
 			key[0] = 1
 		}
 		if i == 0 || greater(key, worstKey) {
@@ -262,17 +263,17 @@ func slotOf(row []int32, d int32) int {
 	return -1
 }
 
-// giveBack puts device d into partitions whose blobs it has, while it is below its target. It takes an empty slot, or
+// reactivate puts device d into partitions whose blobs it has, while it is below its target. It takes an empty slot, or
 // else that of the device which is furthest above its target. The minimum time between moves (Config.Window) does not
 // apply, because few blobs move.
-func (l *layout) giveBack(d int32, held []Held) {
+func (l *layout) reassign(d int32, held []Held) {
 	for _, h := range held {
 		p := h.Partition
 		if !h.Fragment.IsZero() || l.over(d) >= 0 || int(p) >= l.parts || has(l.row(int(p)), d) {
 			continue
 		}
 		row := l.row(int(p))
-		l.look(row)
+		l.selectPartition(row)
 		slot := slotOf(row, none)
 		if slot >= 0 && l.delta(none, d) > 0 {
 			slot = -1
@@ -283,7 +284,7 @@ func (l *layout) giveBack(d int32, held []Held) {
 				}
 			}
 		}
-		l.unlook(row)
+		l.deselectPartition(row)
 		if slot >= 0 {
 			l.set(row, slot, d)
 			l.frozen[p] = true
@@ -300,11 +301,11 @@ func (l *layout) replaceGone() {
 			if old != none {
 				continue
 			}
-			l.look(row)
+			l.selectPartition(row)
 			best, bestDelta := int32(none), 0
 			for d := range l.devices {
 				d := int32(d)
-				if !l.devices[d].Takes() || has(row, d) {
+				if !l.devices[d].AcceptsData() || has(row, d) {
 					continue
 				}
 				delta := l.delta(none, d)
@@ -312,7 +313,7 @@ func (l *layout) replaceGone() {
 					best, bestDelta = d, delta
 				}
 			}
-			l.unlook(row)
+			l.deselectPartition(row)
 			l.set(row, slot, best)
 			l.frozen[p] = true
 		}
@@ -337,11 +338,11 @@ func (l *layout) pending() int {
 	crowded := 0
 	for p := range l.parts {
 		row := l.row(p)
-		l.look(row)
+		l.selectPartition(row)
 		if l.penalty() > 0 {
 			crowded++
 		}
-		l.unlook(row)
+		l.deselectPartition(row)
 	}
 	return max(n, crowded)
 }

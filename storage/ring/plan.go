@@ -122,13 +122,13 @@ func (r *Ring) Report() Report {
 	crowded := 0
 	for p := range l.parts {
 		row := l.row(p)
-		l.look(row)
+		l.selectPartition(row)
 		if l.penalty() > 0 {
 			crowded++
 		}
 		rep.Zones = min(rep.Zones, positive(l.inZone))
 		rep.Nodes = min(rep.Nodes, positive(l.inNode))
-		l.unlook(row)
+		l.deselectPartition(row)
 	}
 	rep.Dispersion = 100 * float64(crowded) / float64(l.parts)
 	rep.Misplaced = l.pending() + r.pendingFragments()

@@ -64,8 +64,8 @@ type Device struct {
 	Absent bool
 }
 
-// Takes reports whether replicas may be placed on the device.
-func (d *Device) Takes() bool { return d.State == Active && d.Weight > 0 }
+// AcceptsData reports whether replicas may be placed on the device.
+func (d *Device) AcceptsData() bool { return d.State == Active && d.Weight > 0 }
 
 // Ring is one version of the placement. It is immutable and safe for concurrent use.
 type Ring struct {
@@ -178,7 +178,7 @@ func (r *Ring) Handoffs(p blobref.Partition) iter.Seq[blobref.DeviceID] {
 		var cs []candidate
 		for i := range r.devices {
 			d := &r.devices[i]
-			if !d.Takes() || slices.Contains(primaries, d.ID) {
+			if !d.AcceptsData() || slices.Contains(primaries, d.ID) {
 				continue
 			}
 			class := 0

@@ -209,7 +209,7 @@ func TestRandomChangesKeepTheInvariants(t *testing.T) {
 			log = append(log, change(t, b, rng))
 			now = now.Add(time.Duration(rng.IntN(90)) * time.Minute)
 			next, plan, err := b.Build(now, rng.Uint64())
-			if errors.Is(err, ring.ErrNoPlace) {
+			if errors.Is(err, ring.ErrNoWritableDevice) {
 				continue
 			}
 			testutil.Must(t, err)
@@ -380,7 +380,7 @@ func TestInvalidChangesAreRefused(t *testing.T) {
 		}
 	}
 	b := testutil.MustGet(ring.New(ring.DefaultConfig()))(t)
-	if _, _, err := b.Build(epoch, 1); !errors.Is(err, ring.ErrNoPlace) {
+	if _, _, err := b.Build(epoch, 1); !errors.Is(err, ring.ErrNoWritableDevice) {
 		t.Errorf("no devices: %v", err)
 	}
 	if _, err := b.Add(ring.Device{Weight: math.Inf(1)}); !errors.Is(err, ring.ErrInvalid) {
@@ -391,7 +391,7 @@ func TestInvalidChangesAreRefused(t *testing.T) {
 	}
 	id := add(t, b, ring.Device{Weight: 1})
 	testutil.Must(t, b.Drain(id))
-	if _, _, err := b.Build(epoch, 1); !errors.Is(err, ring.ErrNoPlace) {
+	if _, _, err := b.Build(epoch, 1); !errors.Is(err, ring.ErrNoWritableDevice) {
 		t.Errorf("only device drained: %v", err)
 	}
 }

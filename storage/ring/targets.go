@@ -57,7 +57,7 @@ func tree(devices []Device, counts map[blobref.DeviceID]int) (root *tier, zones,
 		leaves[i] = leaf
 		for t := leaf; t != nil; t = t.parent {
 			t.current += counts[d.ID]
-			if d.Takes() {
+			if d.AcceptsData() {
 				t.cap++
 				t.weight += d.Weight
 			}

@@ -25,8 +25,8 @@ const incomplete = ".new"
 
 // Files are compared in blocks. Each request compares one stretch of consecutive blocks.
 const (
-	blockSize   = 64 << 10
-	stretchSize = 16 * blockSize
+	blockSize  = 64 << 10
+	extentSize = 16 * blockSize
 )
 
 // The request kinds. The numbers are part of the protocol.
@@ -112,22 +112,24 @@ func (f Files) do(r request) (response peer.Message, err error) {
 	}
 	switch r.op {
 	case opSums:
-		data := make([]byte, stretchSize)
-		_, next, err := readStretch(path, data, r.offset)
+		data := make([]byte, extentSize)
+		_, next, err := readExtent(path, data, r.offset)
 		return response.Uint(uint64(next)).Bytes(sums(data)), err
 	case opWrite:
-		return nil, with(path, os.O_WRONLY, func(file *os.File) error {
+		return nil, withFile(path, os.O_WRONLY, func(file *os.File) error {
 			_, err := file.WriteAt(r.data, r.offset)
 			return err
 		})
 	case opZero:
-		return nil, with(path, os.O_WRONLY, func(file *os.File) error {
+		return nil, withFile(path, os.O_WRONLY, func(file *os.File) error {
 			return platform.PunchHole(file, r.offset, r.length)
 		})
 	case opFlush:
-		return nil, with(path, os.O_WRONLY, flushData)
+		return nil, withFile(path, os.O_WRONLY, flushData)
 	case opResize:
-		return nil, with(path, os.O_WRONLY|os.O_CREATE, func(file *os.File) error { return file.Truncate(r.length) })
+		return nil, withFile(path, os.O_WRONLY|os.O_CREATE, func(file *os.File) error {
+			return file.Truncate(r.length)
+		})
 	case opPut:
 		return nil, put(path, r.data)
 	case opRemove:
@@ -155,7 +157,7 @@ func (f Files) sizes() (map[string]int64, error) {
 	return all, err
 }
 
-func with(path string, flag int, use func(*os.File) error) error {
+func withFile(path string, flag int, use func(*os.File) error) error {
 	file, err := os.OpenFile(path, flag, 0o600)
 	if err != nil {
 		return err
@@ -174,7 +176,7 @@ func flushData(file *os.File) error {
 	return nil
 }
 
-func flush(path string) error { return with(path, os.O_RDONLY, (*os.File).Sync) }
+func flush(path string) error { return withFile(path, os.O_RDONLY, (*os.File).Sync) }
 
 func put(path string, data []byte) error {
 	part := path + ".put" + incomplete
@@ -184,10 +186,10 @@ func put(path string, data []byte) error {
 	return errors.Join(os.Rename(part, path), flush(filepath.Dir(path)))
 }
 
-// readStretch reads the file at offset into p, and fills p with zeros beyond the n bytes read. next is the offset of
+// readExtent reads the file at offset into p, and fills p with zeros beyond the n bytes read. next is the offset of
 // the first data after p.
-func readStretch(path string, p []byte, offset int64) (n int, next int64, err error) {
-	err = with(path, os.O_RDONLY, func(file *os.File) (err error) {
+func readExtent(path string, p []byte, offset int64) (n int, next int64, err error) {
+	err = withFile(path, os.O_RDONLY, func(file *os.File) (err error) {
 		if n, err = file.ReadAt(p, offset); err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}

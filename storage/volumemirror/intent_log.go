@@ -106,7 +106,7 @@ func (l *intentLog) append(lines []byte) error {
 	if len(lines) == 0 {
 		return nil
 	}
-	return with(l.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, func(file *os.File) error {
+	return withFile(l.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, func(file *os.File) error {
 		if _, err := file.Write(lines); err != nil {
 			return err
 		}

@@ -29,7 +29,7 @@ func (s *Set) Track(ctx context.Context, path string, epoch uint32, inSync bool)
 		if err != nil {
 			s.logPath = "" // so that the next call retries
 		}
-		return s.noteLocal(err)
+		return s.checkLocal(err)
 	})
 }
 
@@ -45,12 +45,12 @@ func (s *Set) Failure() error {
 func (s *Set) ReadFailed(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_ = s.noteLocal(err) // returns err
+	_ = s.checkLocal(err) // returns err
 }
 
-// noteLocal checks the error of a local operation and returns it. It closes the set if the local copy has failed.
+// checkLocal checks the error of a local operation and returns it. It closes the set if the local copy has failed.
 // Otherwise the next change would record the mirror, which is the only good copy, as stale.
-func (s *Set) noteLocal(err error) error {
+func (s *Set) checkLocal(err error) error {
 	// With a stale mirror, a disk with a bad sector is still the best copy. But after a failed flush, the next flush
 	// would succeed without the data.
 	if errors.Is(err, ErrTruncated) || errors.Is(err, errFlush) || s.trusted && isDiskFault(err) {
@@ -79,7 +79,7 @@ func (s *Set) localSizes() (map[string]int64, error) {
 	if err == nil {
 		err = s.log.checkSizes(sizes)
 	}
-	return sizes, s.noteLocal(err)
+	return sizes, s.checkLocal(err)
 }
 
 // flushLocal makes the local files durable, and returns their sizes. It also shows that the disk works: a dead disk
@@ -91,7 +91,7 @@ func (s *Set) flushLocal() (map[string]int64, error) {
 	}
 	for name := range sizes {
 		if _, err := s.files.do(request{op: opFlush, name: name}); err != nil {
-			return nil, s.noteLocal(err)
+			return nil, s.checkLocal(err)
 		}
 	}
 	return sizes, nil
@@ -111,7 +111,7 @@ func (s *Set) checkpoint() error {
 		log = &intentLog{path: s.logPath}
 	}
 	if err := log.reset(checkpoint{Epoch: s.epoch, Sizes: sizes}); err != nil {
-		return s.noteLocal(err)
+		return s.checkLocal(err)
 	}
 	s.log = log
 	return nil

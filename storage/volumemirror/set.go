@@ -121,7 +121,7 @@ func (s *Set) change(ctx context.Context, r request) error {
 			return s.flushBoth(ctx, r)
 		}
 		if err := s.log.record(r); err != nil {
-			return s.noteLocal(err)
+			return s.checkLocal(err)
 		}
 		if err := s.forward(ctx, r); err != nil {
 			return err
@@ -130,7 +130,7 @@ func (s *Set) change(ctx context.Context, r request) error {
 		if err != nil {
 			s.disconnect() // the files and the mirror differ
 		}
-		return s.noteLocal(err)
+		return s.checkLocal(err)
 	})
 }
 
@@ -144,26 +144,26 @@ func (s *Set) flushBoth(ctx context.Context, r request) error {
 	_, err := s.files.do(r)
 	mirror.Wait()
 	if err != nil || s.equal {
-		return s.noteLocal(err)
+		return s.checkLocal(err)
 	}
-	return s.distrust(ctx)
+	return s.markStale(ctx)
 }
 
 // forward returns nil once the mirror has a change or is recorded as stale.
 func (s *Set) forward(ctx context.Context, r request) error {
 	if !s.equal {
-		if err := s.distrust(ctx); err != nil || s.link == nil {
+		if err := s.markStale(ctx); err != nil || s.link == nil {
 			return err
 		}
 	}
 	if _, err := s.call(r); err != nil {
-		return s.distrust(ctx)
+		return s.markStale(ctx)
 	}
 	return nil
 }
 
-// distrust ensures that the mirror is recorded as stale.
-func (s *Set) distrust(ctx context.Context) error {
+// markStale ensures that the mirror is recorded as stale.
+func (s *Set) markStale(ctx context.Context) error {
 	if !s.trusted {
 		return nil
 	}
@@ -193,7 +193,7 @@ func (s *Set) call(r request) (response []byte, err error) {
 	if err = s.link.Send(s.frame); err == nil {
 		response, err = s.link.Receive(nil)
 	}
-	if cap(s.frame) > 2*stretchSize {
+	if cap(s.frame) > 2*extentSize {
 		s.frame = nil
 	}
 	if err != nil {

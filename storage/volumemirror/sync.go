@@ -42,7 +42,7 @@ func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync Rec
 		sizes, had, err = s.repairSizes(ctx)
 		return err
 	})
-	data := make([]byte, stretchSize)
+	data := make([]byte, extentSize)
 	for name, size := range sizes {
 		if had[name] == size && slices.Contains(equal, name) {
 			continue
@@ -55,7 +55,7 @@ func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync Rec
 		}
 	}
 	if err == nil {
-		err = step(func() error { return s.trust(ctx, inSync) })
+		err = step(func() error { return s.markInSync(ctx, inSync) })
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -81,7 +81,7 @@ func (s *Set) connect(ctx context.Context, c *peer.Conn) error {
 
 // repair applies r to the mirror only, after recording the mirror as stale. It flushes every flushEvery bytes.
 func (s *Set) repair(ctx context.Context, r request) error {
-	if err := s.distrust(ctx); err != nil {
+	if err := s.markStale(ctx); err != nil {
 		return err
 	}
 	_, err := s.call(r)
@@ -123,7 +123,7 @@ func (s *Set) repairSizes(ctx context.Context) (mine, theirs map[string]int64, e
 		switch have, ok := theirs[name]; {
 		case !ok || s.log.truncated(name, have): // the mirror is the bad copy, so all of the file is sent
 			if err := s.log.record(resize); err != nil {
-				return nil, nil, s.noteLocal(err)
+				return nil, nil, s.checkLocal(err)
 			}
 		case have == size:
 			continue
@@ -141,11 +141,11 @@ func (s *Set) repairSizes(ctx context.Context) (mine, theirs map[string]int64, e
 // repairRange sends the blocks of a stretch that differ, and returns the offset of the next stretch in which either
 // side has data.
 func (s *Set) repairRange(ctx context.Context, name string, data []byte, offset, size int64) (int64, error) {
-	n, next, err := readStretch(filepath.Join(s.files.Dir, name), data, offset)
+	n, next, err := readExtent(filepath.Join(s.files.Dir, name), data, offset)
 	if errors.Is(err, fs.ErrNotExist) { // removed meanwhile
 		return size, nil
 	} else if err != nil {
-		return 0, s.noteLocal(err)
+		return 0, s.checkLocal(err)
 	}
 	response, err := s.call(request{op: opSums, name: name, offset: offset})
 	if err != nil {
@@ -154,7 +154,7 @@ func (s *Set) repairRange(ctx context.Context, name string, data []byte, offset,
 	d := peer.Decoder{Rest: response}
 	next = min(next, int64(d.Uint()))
 	mine, theirs := sums(data), d.Bytes()
-	if len(theirs) != len(mine) || next < offset+stretchSize {
+	if len(theirs) != len(mine) || next < offset+extentSize {
 		return 0, peer.ErrMalformed
 	}
 	for at := 0; at < n && err == nil; at += blockSize {
@@ -172,8 +172,8 @@ func (s *Set) repairRange(ctx context.Context, name string, data []byte, offset,
 	return next - next%blockSize, err
 }
 
-// trust flushes a mirror that is equal, and records it as in sync.
-func (s *Set) trust(ctx context.Context, inSync Recorder) error {
+// markInSync flushes a mirror that is equal, and records it as in sync.
+func (s *Set) markInSync(ctx context.Context, inSync Recorder) error {
 	if err := s.flushMirror(); err != nil {
 		return err
 	}

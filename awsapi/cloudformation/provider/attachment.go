@@ -17,8 +17,8 @@ type attachment struct {
 	put    func(j *job, place object, value any) // a nil value clears the place
 }
 
-// maxFormerBytes limits the previous values that an attachment keeps for a rollback.
-const maxFormerBytes = 256 << 10
+// maxPreviousBytes limits the previous values that an attachment keeps for a rollback.
+const maxPreviousBytes = 256 << 10
 
 func (a attachment) resource(service, properties string) *resource {
 	return &resource{
@@ -38,8 +38,8 @@ func (a attachment) apply(j *job) {
 		}
 		var former string
 		j.try("NotFound", func() { former = text(a.get(j, copyOf(document(place)))) })
-		if size += len(place) + len(former); size > maxFormerBytes {
-			j.fail("The resource would replace more than %d bytes.", maxFormerBytes)
+		if size += len(place) + len(former); size > maxPreviousBytes {
+			j.fail("The resource would replace more than %d bytes.", maxPreviousBytes)
 		}
 		if j.err == nil {
 			j.Memo[place], noted = former, true
@@ -71,7 +71,7 @@ func (a attachment) release(j *job, keep object) {
 		}
 		j.try("NotFound", func() {
 			if text(a.get(j, place)) != former { // a put that was denied needs no undoing
-				a.put(j, place, either(former))
+				a.put(j, place, firstNonEmpty(former))
 			}
 		})
 		if j.err == nil {

@@ -14,17 +14,17 @@ func balancerResource(noun string, r resource) *resource {
 	r.service = "elbv2"
 	if r.find == "" {
 		r.name, r.length, r.unique = "Name", 32, "{Name}"
-		r.find = naming(noun, "Describe%s Names={Name} > %s.%Arn")[0]
+		r.find = withNoun(noun, "Describe%s Names={Name} > %s.%Arn")[0]
 	}
-	r.create = naming(noun, "Create% * > %s.%Arn")
+	r.create = withNoun(noun, "Create% * > %s.%Arn")
 	r.update = append(r.update, tagCalls("AddTags", "RemoveTags", "ResourceArns={id}")...)
-	r.read, r.remove = naming(noun, "Describe%s %Arns={id} > %s"), naming(noun, "Delete% %Arn={id}")
+	r.read, r.remove = withNoun(noun, "Describe%s %Arns={id} > %s"), withNoun(noun, "Delete% %Arn={id}")
 	r.details = append(r.details, "DescribeTags ResourceArns={id} as=Tags > TagDescriptions.Tags")
 	if property := noun + "Attributes"; among(property, r.handled) {
-		r.details = append(r.details, naming(noun, "Describe%Attributes %Arn={id} as=%Attributes > Attributes")...)
+		r.details = append(r.details, withNoun(noun, "Describe%Attributes %Arn={id} as=%Attributes > Attributes")...)
 		r.apply = func(j *job) {
 			removed := mapItems(without(j.old[property], j.given[property], "Key"), func(a object) any {
-				return object{"Key": a["Key"], "Value": defaultAttribute(j.now(), text(a["Key"]))}
+				return object{"Key": a["Key"], "Value": defaultAttribute(j.describeExisting(), text(a["Key"]))}
 			})
 			if removed != nil { // an update that is rolled back may have had unknown keys
 				known := j.do(r.details[len(r.details)-1])
@@ -32,13 +32,13 @@ func balancerResource(noun string, r resource) *resource {
 			}
 			if j.changed(property) {
 				j.with(slices.Concat(list(removed), list(j.given[property])),
-					naming(noun, "Modify%Attributes %Arn={id} Attributes={item} if={item}")[0])
+					withNoun(noun, "Modify%Attributes %Arn={id} Attributes={item} if={item}")[0])
 			}
 		}
 		r.settle = func(j *job) { j.Attributes[noun+"FullName"] = after(after(j.ID, ":"), "loadbalancer/") }
 		r.observe = func(j *job, d object) {
 			r.settle(j)
-			j.onlyGiven(d, property, "Key")
+			j.onlyDeclared(d, property, "Key")
 		}
 	}
 	return &r
@@ -126,7 +126,7 @@ func resetHealthCheck(j *job, p object) {
 	j.reset(p, "HealthCheckTimeoutSeconds=10 HealthCheckProtocol=TCP")
 	if p["ProtocolVersion"] == "GRPC" {
 		j.reset(p, "HealthCheckPath=/AWS.ALB/healthcheck Matcher.GrpcCode=12")
-	} else if among(text(either(p["HealthCheckProtocol"], p["Protocol"])), "HTTP HTTPS") {
+	} else if among(text(firstNonEmpty(p["HealthCheckProtocol"], p["Protocol"])), "HTTP HTTPS") {
 		j.reset(p, "HealthCheckPath=/ Matcher.HttpCode="+codes)
 	}
 }

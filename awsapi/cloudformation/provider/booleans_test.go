@@ -52,7 +52,7 @@ func TestStoredTextInABooleanPropertyStopsNothing(t *testing.T) {
 	} {
 		request := &stack.Request{
 			State: state, Stack: new(stack.Stack), StepID: c.name, RollingBack: c.name == "rollback",
-			Who:      iam.Principal{Facts: iam.RequestKeys{}},
+			Who:      iam.Principal{ContextKeys: iam.RequestKeys{}},
 			Previous: &stack.Spec{Properties: object{"Enabled": c.from}},
 			Spec:     stack.Spec{Properties: object{"Enabled": c.to}},
 		}

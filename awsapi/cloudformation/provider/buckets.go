@@ -72,7 +72,7 @@ func bucketTypes() resources {
 	setting("ReplicationConfiguration", "BucketReplication", "ReplicationConfiguration", "DeleteBucketReplication")
 	bucket.update = append(bucket.update, "PutBucketAcl Bucket={id} Headers.x-amz-acl={AccessControl} if={AccessControl}")
 	for _, noun := range words("Analytics IntelligentTiering Inventory Metrics") {
-		bucket.update = append(bucket.update, naming(noun+"Configuration",
+		bucket.update = append(bucket.update, withNoun(noun+"Configuration",
 			"DeleteBucket% Bucket={id} Query.id={item.Id} removed=%s key=Id",
 			"PutBucket% Bucket={id} Query.id={item.Id} Body.%={item} added=%s")...)
 	}
@@ -172,21 +172,21 @@ func deriveBucket(j *job, p object) {
 	if isEmpty(j.Properties["BucketName"]) {
 		p["BucketName"] = strings.ToLower(text(p["BucketName"]))
 		if p["BucketNamespace"] == "account-regional" || p["BucketNamePrefix"] != nil {
-			prefix := either(p["BucketNamePrefix"], strings.ToLower(generatedName(j.Request, 30)))
+			prefix := firstNonEmpty(p["BucketNamePrefix"], strings.ToLower(generatedName(j.Request, 30)))
 			p["BucketName"] = text(prefix) + text(j.value("-{account}-{region}-an"))
 		}
 	}
 	// An existing bucket enables Object Lock through its configuration.
 	if j.Previous != nil && isTrue(p["ObjectLockEnabled"]) {
 		set(p, "ObjectLockConfiguration.ObjectLockEnabled",
-			either(get(p, "ObjectLockConfiguration.ObjectLockEnabled"), "Enabled"))
+			firstNonEmpty(get(p, "ObjectLockConfiguration.ObjectLockEnabled"), "Enabled"))
 	}
 	// Templates from before 2023 give an ACL without enabling ACLs.
 	acl := strings.ToLower(innerCapital.ReplaceAllString(text(p["AccessControl"]), "-$0"))
 	p["AccessControl"] = nil
 	if acl != "" && !among(acl, "private bucket-owner-full-control bucket-owner-read") {
 		p["AccessControl"] = acl
-		p["OwnershipControls"] = either(p["OwnershipControls"],
+		p["OwnershipControls"] = firstNonEmpty(p["OwnershipControls"],
 			object{"Rules": object{"ObjectOwnership": "ObjectWriter"}})
 	}
 	p["MinimumSize"] = get(p, "LifecycleConfiguration.TransitionDefaultMinimumObjectSize")
@@ -195,16 +195,17 @@ func deriveBucket(j *job, p object) {
 	}
 	for _, target := range words("Queue Topic") { // capitalize rule names as S3 responses do
 		edit(p, "NotificationConfiguration."+target+"Configuration.Filter.S3Key.FilterRule", func(rule object) any {
-			rule["Name"] = either(object{"prefix": "Prefix", "suffix": "Suffix"}[text(rule["Name"])], rule["Name"])
+			rule["Name"] = firstNonEmpty(object{"prefix": "Prefix", "suffix": "Suffix"}[text(rule["Name"])],
+				rule["Name"])
 			return rule
 		})
 	}
 	edit(p, "LoggingConfiguration", func(o object) any {
-		o["TargetBucket"], o["TargetPrefix"] = either(o["TargetBucket"], j.ID), text(o["TargetPrefix"])
+		o["TargetBucket"], o["TargetPrefix"] = firstNonEmpty(o["TargetBucket"], j.ID), text(o["TargetPrefix"])
 		return o
 	})
 	edit(p, "LifecycleConfiguration.Rule", func(rule object) any {
-		rule["Filter"] = either(takeFilter(rule), object{"Prefix": ""})
+		rule["Filter"] = firstNonEmpty(takeFilter(rule), object{"Prefix": ""})
 		return rule
 	})
 	for _, name := range words("AnalyticsConfigurations IntelligentTieringConfigurations MetricsConfigurations") {

@@ -151,11 +151,11 @@ func (j *job) variable(name string, scope object) any {
 		return cmp.Or(j.ID, j.Memo[memoID])
 	case "1", "2", "3", "4":
 		parts := strings.SplitN(cmp.Or(j.ID, j.Memo[memoID]), "|", max(2, strings.Count(j.kind.id, "|{")+1))
-		return either(append(parts, "", "", "")[name[0]-'1'])
+		return firstNonEmpty(append(parts, "", "", "")[name[0]-'1'])
 	case "basename":
 		return after(after(j.ID, ":"), "/")
 	case "now":
-		return j.now()
+		return j.describeExisting()
 	case "given":
 		return j.given
 	case "changed":
@@ -172,7 +172,7 @@ func (j *job) variable(name string, scope object) any {
 		return j.items
 	case "former":
 		if j.undoing() {
-			return either(j.Memo[memoFormer])
+			return firstNonEmpty(j.Memo[memoPrevious])
 		}
 	case "token":
 		return j.Token
@@ -298,15 +298,16 @@ func (j *job) send(service, action string, in object) any {
 			all[name] = v
 		}
 		// Some EC2 actions report failures inside a successful response.
-		failed := either(page["Unsuccessful"], page["UnsuccessfulFleetDeletions"], page["UnsuccessfulFleetRequests"])
+		failed := firstNonEmpty(page["Unsuccessful"], page["UnsuccessfulFleetDeletions"],
+			page["UnsuccessfulFleetRequests"])
 		if e := get(failed, "0.Error"); e != nil {
 			j.fail("%s (%s: %s)", get(e, "Message"), action, get(e, "Code"))
 		}
-		switch paged := either(in["MaxItems"], in["MaxRecords"], in["Limit"]) == nil; {
+		switch paged := firstNonEmpty(in["MaxItems"], in["MaxRecords"], in["Limit"]) == nil; {
 		case paged && !isEmpty(page["NextToken"]):
 			in["NextToken"] = page["NextToken"]
 		case paged && (!isEmpty(page["NextMarker"]) || isSet(page["IsTruncated"])):
-			in["Marker"] = either(page["NextMarker"], page["Marker"])
+			in["Marker"] = firstNonEmpty(page["NextMarker"], page["Marker"])
 		case j.err == nil:
 			return all
 		}

@@ -66,7 +66,7 @@ func (p *Provider) cdkTypes() map[string]*stack.Type {
 		Apply: p.step(nil, func(j *job) {
 			j.asRole("lambda:CreateFunction", j.ID, j.given["Role"], func(*job) {})
 			j.Attributes["Arn"] = j.value("arn:aws:lambda:{region}:{account}:function:{id}")
-			j.remark("No Lambda function was created: the server emulates this CDK function, using its role.")
+			j.addStatusReason("No Lambda function was created: the server emulates this CDK function, using its role.")
 		}),
 	}}
 	for name, r := range cdkResources() {
@@ -92,7 +92,7 @@ func checkFunction(_ *template.Template, logicalID string, spec *stack.Spec) []t
 }
 
 func (r cdkResource) check(t *template.Template, logicalID string, spec *stack.Spec) []template.Problem {
-	problems := having(r.properties)(t, logicalID, spec)
+	problems := checkProperties(r.properties)(t, logicalID, spec)
 	function := propertyOf(text(get(t.Resource(logicalID), "Properties.ServiceToken.Fn::GetAtt.0")))
 	if !strings.HasPrefix(function, r.function) || t.TypeOf(function) != functionType {
 		problems = append(problems, template.Problem{
@@ -111,7 +111,7 @@ func (j *job) asFunction(f func(*job)) {
 		return
 	}
 	j.asRole("lambda:InvokeFunction", function.Current.ID, function.Current.Spec.Shown()["Role"], f)
-	j.remark("The server emulated the CDK function, using that function's role.")
+	j.addStatusReason("The server emulated the CDK function, using that function's role.")
 }
 
 // asRole calls f as a role that trusts Lambda. The stack's principal must be allowed to pass the role each time,
@@ -140,7 +140,7 @@ func (j *job) asRole(action, function string, role any, f func(*job)) {
 	j.err = err
 	if err == nil {
 		j.Who = session.Principal
-		j.Who.Facts = iam.RequestKeys{"aws:requestedregion": {env.Region}, "aws:securetransport": {"true"}}
+		j.Who.ContextKeys = iam.RequestKeys{"aws:requestedregion": {env.Region}, "aws:securetransport": {"true"}}
 		f(j)
 		j.Who = caller
 	}
@@ -182,7 +182,7 @@ func emptyBucket(j *job) {
 // are kept.
 func putNotifications(j *job, wanted any) {
 	var present any
-	if !isSet(either(j.given["Managed"], true)) {
+	if !isSet(firstNonEmpty(j.given["Managed"], true)) {
 		present = j.do("s3:GetBucketNotificationConfiguration Bucket={id} > Document.NotificationConfiguration")
 	}
 	all, own := copyOf(present), j.Stack.ID+"-"

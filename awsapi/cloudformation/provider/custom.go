@@ -41,7 +41,7 @@ func (p *Provider) customResource() *stack.Type {
 			}
 		}),
 		Find: p.step(nil, name), Apply: p.step(nil, (*job).applyCustom),
-		Delete: p.step(nil, func(j *job) { j.ask("Delete") }),
+		Delete: p.step(nil, func(j *job) { j.invokeProvider("Delete") }),
 	}
 }
 
@@ -95,9 +95,9 @@ func (j *job) request(kind string) {
 	}
 }
 
-// ask sends a request to the custom resource provider and keeps the step pending until the response arrives or times
-// out. It returns the response even if it reports a failure.
-func (j *job) ask(kind string) any {
+// invokeProvider sends a request to the custom resource provider and keeps the step pending until the response arrives
+// or times out. It returns the response even if it reports a failure.
+func (j *job) invokeProvider(kind string) any {
 	var all []stack.Signal
 	j.request(kind)
 	if j.err == nil {
@@ -109,11 +109,11 @@ func (j *job) ask(kind string) any {
 		}
 		return document(s.Data)
 	}
-	seconds := number(either(j.given["ServiceTimeout"], maxServiceTimeout))
+	seconds := number(firstNonEmpty(j.given["ServiceTimeout"], maxServiceTimeout))
 	if j.Elapsed > time.Duration(seconds)*time.Second {
 		j.fail("CloudFormation did not receive a response from your Custom Resource within %d seconds.", seconds)
 	}
-	j.pend()
+	j.markPending()
 	return nil
 }
 
@@ -128,7 +128,7 @@ func (j *job) applyCustom() {
 	case j.changed("ServiceToken"): // rolling back the update rejected above
 		return
 	}
-	response := j.ask(kind)
+	response := j.invokeProvider(kind)
 	id, _ := get(response, "PhysicalResourceId").(string)
 	if id == "" || len(id) > 1024 {
 		j.fail("Invalid PhysicalResourceId")

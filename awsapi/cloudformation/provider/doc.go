@@ -49,7 +49,7 @@
 //	now              the resource's description, from resource.read
 //	given, changed   the properties, and those that the update changes
 //	result           of the call before
-//	former           the result of resource.former, only while the creation is being undone
+//	former           the result of resource.readPrevious, only while the creation is being undone
 //	token, step      stack.Request.Token and StepID
 //	account, region
 package provider

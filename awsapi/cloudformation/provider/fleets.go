@@ -25,7 +25,8 @@ func fleetTypes() resources {
 		}),
 		"AWS::EC2::SpotFleet": ec2Resource("SpotFleetRequest", "spot-fleet-request", resource{
 			state: "SpotFleetRequestState", settle: awaitFleet, replaceIf: inPlace(config + ".TagSpecifications"),
-			defaults: naming(config, `%.Type=maintain %.AllocationStrategy=lowestPrice %.ReplaceUnhealthyInstances=false
+			defaults: withNoun(config,
+				`%.Type=maintain %.AllocationStrategy=lowestPrice %.ReplaceUnhealthyInstances=false
 				%.InstanceInterruptionBehavior=terminate %.OnDemandAllocationStrategy=lowestPrice
 				%.TerminateInstancesWithExpiration=false`)[0],
 			derive: func(_ *job, p object) {
@@ -61,7 +62,7 @@ func fleetTypes() resources {
 }
 
 func awaitFleet(j *job) {
-	switch d := j.now(); {
+	switch d := j.describeExisting(); {
 	case d["Type"] == "instant" && isEmpty(d["Instances"]), d["ActivityStatus"] == "error":
 		j.fail("The fleet %s cannot launch its instances. %s", j.ID, text(get(d, "Errors.0.ErrorMessage")))
 	case d["ActivityStatus"] == "pending_fulfillment" && d["Type"] != "instant":

@@ -90,7 +90,7 @@ func applyAddressCount(j *job) {
 	if j.Previous == nil || !j.changed("SecondaryPrivateIpAddressCount") {
 		return
 	}
-	secondary := get(j.now(), "NatGatewayAddresses.IsPrimary=false.AllocationId=.PrivateIp")
+	secondary := get(j.describeExisting(), "NatGatewayAddresses.IsPrimary=false.AllocationId=.PrivateIp")
 	have := without(secondary, j.given["SecondaryPrivateIpAddresses"], "")
 	var want int
 	switch valid := assignScalar(&want, text(j.value("{SecondaryPrivateIpAddressCount|0}"))); {
@@ -105,9 +105,10 @@ func applyAddressCount(j *job) {
 }
 
 func setEndpointNames(j *job) {
-	j.Attributes["DnsEntries"] = append([]any{}, list(mapItems(j.now()["DnsEntries"], func(entry object) any {
-		return j.expand("{HostedZoneId}:{DnsName}", entry)
-	}))...)
+	j.Attributes["DnsEntries"] = append([]any{},
+		list(mapItems(j.describeExisting()["DnsEntries"], func(entry object) any {
+			return j.expand("{HostedZoneId}:{DnsName}", entry)
+		}))...)
 }
 
 // applyEndpoint updates a VPC endpoint's route tables, subnets and security groups. It adds and removes them in one
@@ -133,7 +134,7 @@ func applyEndpoint(j *job) {
 func applyPeering(j *job) {
 	const modify, option = "ModifyVpcPeeringConnectionOptions VpcPeeringConnectionId={id} ",
 		"PeeringConnectionOptions.AllowDnsResolutionFromRemoteVpc"
-	own, pending := j.Who, j.state(j.now()) == "pending-acceptance"
+	own, pending := j.Who, j.state(j.describeExisting()) == "pending-acceptance"
 	if j.given["PeerRoleArn"] != nil && (pending || j.changed("PeerVpcPeeringConnectionOptions")) {
 		keys := j.do("sts:AssumeRole RoleArn={PeerRoleArn} RoleSessionName=AWSCloudFormation > Credentials")
 		if j.err != nil {
@@ -142,7 +143,7 @@ func applyPeering(j *job) {
 		session, err := j.provider.env.IAM.Credential(j.ctx, text(get(keys, "AccessKeyId")),
 			text(get(keys, "SessionToken")), time.Now())
 		j.Who, j.err = session.Principal, err
-		j.Who.Facts = own.Facts
+		j.Who.ContextKeys = own.ContextKeys
 	}
 	if pending {
 		j.do("AcceptVpcPeeringConnection VpcPeeringConnectionId={id}")

@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// naming returns calls with a noun in place of each %.
-func naming(noun string, lines ...string) (out calls) {
+// withNoun returns calls with a noun in place of each %.
+func withNoun(noun string, lines ...string) (out calls) {
 	for _, line := range lines {
 		out = append(out, strings.ReplaceAll(line, "%", noun))
 	}
@@ -21,7 +21,7 @@ func naming(noun string, lines ...string) (out calls) {
 // for the call notation.
 func identity(noun string, r resource) *resource {
 	r.service, r.name, r.id, r.length = "iam", noun+"Name", "{"+noun+"Name}", 64
-	r.create, r.read = naming(noun, "Create% *"), naming(noun, "Get% %Name={id} > %")
+	r.create, r.read = withNoun(noun, "Create% *"), withNoun(noun, "Get% %Name={id} > %")
 	if noun != "Group" {
 		r.view = "PermissionsBoundary={PermissionsBoundary.PermissionsBoundaryArn}"
 		r.update = slices.Concat(r.update, tagCalls("Tag%", "Untag%", "%Name={id}"), calls{
@@ -29,14 +29,14 @@ func identity(noun string, r resource) *resource {
 			"Delete%PermissionsBoundary %Name={id} unless={PermissionsBoundary} ignore=NotFound",
 		})
 	}
-	r.update = naming(noun, append(r.update,
+	r.update = withNoun(noun, append(r.update,
 		"Put%Policy %Name={id} PolicyName={item.PolicyName} PolicyDocument={item.PolicyDocument} added=Policies",
 		"Delete%Policy %Name={id} PolicyName={item.PolicyName} removed=Policies key=PolicyName",
 		"Detach%Policy %Name={id} PolicyArn={item} removed=ManagedPolicyArns",
 		"Attach%Policy %Name={id} PolicyArn={item} added=ManagedPolicyArns")...)
-	r.details = naming(noun, append(r.details,
+	r.details = withNoun(noun, append(r.details,
 		"ListAttached%Policies %Name={id} as=ManagedPolicyArns > AttachedPolicies.PolicyArn")...)
-	r.remove = naming(noun, append(r.remove,
+	r.remove = withNoun(noun, append(r.remove,
 		"List%Policies %Name={id} > PolicyNames", "Delete%Policy %Name={id} PolicyName={item} each={result}",
 		"ListAttached%Policies %Name={id} > AttachedPolicies.PolicyArn",
 		"Detach%Policy %Name={id} PolicyArn={item} each={result}", "Delete% %Name={id}")...)
@@ -177,16 +177,16 @@ func policyTypes() resources {
 	for _, noun := range words(holders) {
 		all["AWS::IAM::"+noun+"Policy"] = &resource{
 			service: "iam", id: "{PolicyName}|{" + noun + "Name}",
-			create: naming(noun, "Put%Policy *"), update: naming(noun, "Put%Policy *"),
-			read:   naming(noun, "Get%Policy PolicyName={1} %Name={2}"),
-			remove: naming(noun, "Delete%Policy PolicyName={1} %Name={2}"),
+			create: withNoun(noun, "Put%Policy *"), update: withNoun(noun, "Put%Policy *"),
+			read:   withNoun(noun, "Get%Policy PolicyName={1} %Name={2}"),
+			remove: withNoun(noun, "Delete%Policy PolicyName={1} %Name={2}"),
 		}
 		attached := "ListEntitiesForPolicy PolicyArn={id} PolicyUsageFilter=PermissionsPolicy as=%s > Policy%s.%Name"
-		managed.details = append(managed.details, naming(noun, attached)...)
-		managed.update = append(managed.update, naming(noun, "Attach%Policy PolicyArn={id} %Name={item} added=%s",
+		managed.details = append(managed.details, withNoun(noun, attached)...)
+		managed.update = append(managed.update, withNoun(noun, "Attach%Policy PolicyArn={id} %Name={item} added=%s",
 			"Detach%Policy PolicyArn={id} %Name={item} removed=%s")...)
 		managed.remove = append(managed.remove,
-			naming(noun, "Detach%Policy PolicyArn={id} %Name={item} each={%s} ignore=NotFound")...)
+			withNoun(noun, "Detach%Policy PolicyArn={id} %Name={item} each={%s} ignore=NotFound")...)
 	}
 	managed.remove = append(managed.remove, otherVersions,
 		"DeletePolicyVersion PolicyArn={id} VersionId={item} each={result}", "DeletePolicy PolicyArn={id}")
@@ -220,7 +220,7 @@ func unescape(v any) string {
 }
 
 func inlinePolicy(j *job, place object) any {
-	return unescape(j.with(place, naming(text(place["Kind"]),
+	return unescape(j.with(place, withNoun(text(place["Kind"]),
 		"Get%Policy *=item %Name={item.Name} > PolicyDocument")[0]))
 }
 
@@ -230,5 +230,5 @@ func putInlinePolicy(j *job, place object, policy any) {
 	if policy == nil {
 		action = "Delete"
 	}
-	j.with(place, naming(text(place["Kind"]), action+"%Policy *=item %Name={item.Name}")[0])
+	j.with(place, withNoun(text(place["Kind"]), action+"%Policy *=item %Name={item.Name}")[0])
 }

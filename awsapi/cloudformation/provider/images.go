@@ -23,9 +23,9 @@ var (
 	imageParameter = regexp.MustCompile(`^/aws/service/((ami-|debian/|suse/).*|.*/(ami-id|image_id))$`)
 )
 
-// published returns the image id that a public SSM parameter refers to, falling back to the operator's default image,
-// or "".
-func (j *job) published(parameter string) string {
+// publishedImage returns the image id that a public SSM parameter refers to, falling back to the operator's default
+// image, or "".
+func (j *job) publishedImage(parameter string) string {
 	all, err := j.provider.env.Images.ImageParameters(j.ctx)
 	j.err = cmp.Or(j.err, err)
 	if found := cmp.Or(all[parameter], all[imageMap+"default"]); found != nil {
@@ -34,10 +34,10 @@ func (j *job) published(parameter string) string {
 	return ""
 }
 
-// ownImage maps a template's ImageId to a local image id. An image that the account can see is never replaced.
-func (j *job) ownImage(given string) string {
+// localImage maps a template's ImageId to a local image id. An image that the account can see is never replaced.
+func (j *job) localImage(given string) string {
 	if name, ok := strings.CutPrefix(given, "resolve:ssm:"); ok && imageParameter.MatchString(name) {
-		if id := j.published(name); id != "" && id == j.published("") {
+		if id := j.publishedImage(name); id != "" && id == j.publishedImage("") {
 			return id
 		}
 	}
@@ -53,15 +53,15 @@ func (j *job) ownImage(given string) string {
 		j.err = cmp.Or(j.err, err)
 		return id
 	}
-	return cmp.Or(j.published(imageMap+strings.ToLower(given)), id)
+	return cmp.Or(j.publishedImage(imageMap+strings.ToLower(given)), id)
 }
 
-// mapImages replaces each ImageId in p using ownImage, and returns a message for each substitution. p must be a copy of
-// the properties.
+// mapImages replaces each ImageId in p using localImage, and returns a message for each substitution. p must be a copy
+// of the properties.
 func (j *job) mapImages(p object) (changes []string) {
 	change := func(o object) any {
 		if given, ok := o["ImageId"].(string); ok {
-			if o["ImageId"] = j.ownImage(given); o["ImageId"] != given {
+			if o["ImageId"] = j.localImage(given); o["ImageId"] != given {
 				changes = append(changes, "The image "+text(o["ImageId"])+" stands for "+given+".")
 			}
 			changes = append(changes, j.mapRootDevice(o)...)

@@ -82,7 +82,7 @@ func interfacesDiffer(before, after object) bool {
 		byIndex := object{}
 		for _, item := range list(p["NetworkInterfaces"]) {
 			n := copyOf(item)
-			n["DeleteOnTermination"] = either(n["DeleteOnTermination"], n["NetworkInterfaceId"] == nil)
+			n["DeleteOnTermination"] = firstNonEmpty(n["DeleteOnTermination"], n["NetworkInterfaceId"] == nil)
 			index := text(n["DeviceIndex"])
 			byIndex[index] = append(list(byIndex[index]), n)
 		}

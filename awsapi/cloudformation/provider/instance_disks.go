@@ -16,7 +16,8 @@ func disksDiffer(before, after object) bool {
 			ebs := copyOf(mapping["Ebs"])
 			delete(ebs, "DeleteOnTermination")
 			if ebs["VolumeType"] == "gp3" {
-				ebs["Iops"], ebs["Throughput"] = either(ebs["Iops"], "3000"), either(ebs["Throughput"], "125")
+				ebs["Iops"], ebs["Throughput"] = firstNonEmpty(ebs["Iops"], "3000"),
+					firstNonEmpty(ebs["Throughput"], "125")
 			}
 			if len(ebs) == 0 && mapping["NoDevice"] == nil && mapping["VirtualName"] == nil {
 				return nil

@@ -78,8 +78,8 @@ func newValue[T any](old, want *T, byDefault func() T) *T {
 	return want
 }
 
-// newMeaning is like newValue, but also returns nil if the template only spells out or omits the default.
-func newMeaning[T comparable](old, want *T, byDefault func() T) *T {
+// newEffectiveValue is like newValue, but also returns nil if the template only spells out or omits the default.
+func newEffectiveValue[T comparable](old, want *T, byDefault func() T) *T {
 	if (old == nil) != (want == nil) && *cmp.Or(old, want) == byDefault() {
 		return nil
 	}
@@ -92,12 +92,14 @@ func (u *instanceUpdate) offlineRequests() (requests []any) {
 		request.InstanceId = &u.ID
 		requests = append(requests, &request)
 	}
-	size := newMeaning(u.old.InstanceType, u.want.InstanceType,
+	size := newEffectiveValue(u.old.InstanceType, u.want.InstanceType,
 		func() string { return opt.Or(u.inherited().InstanceType, "m1.small") })
 	if size != nil {
 		modify(ec2.ModifyInstanceAttributeRequest{InstanceType: &ec2.AttributeValue{Value: size}})
 	}
-	userData := newMeaning(u.old.UserData, u.want.UserData, func() string { return opt.Value(u.inherited().UserData) })
+	userData := newEffectiveValue(u.old.UserData, u.want.UserData, func() string {
+		return opt.Value(u.inherited().UserData)
+	})
 	if userData != nil {
 		data, err := base64.StdEncoding.DecodeString(*userData)
 		if err != nil {
@@ -105,7 +107,7 @@ func (u *instanceUpdate) offlineRequests() (requests []any) {
 		}
 		modify(ec2.ModifyInstanceAttributeRequest{UserData: &ec2.SecureBlobAttributeValue{Value: data}})
 	}
-	optimized := newMeaning(u.old.EbsOptimized, u.want.EbsOptimized,
+	optimized := newEffectiveValue(u.old.EbsOptimized, u.want.EbsOptimized,
 		func() bool { return opt.Value(u.inherited().EbsOptimized) })
 	if optimized != nil {
 		modify(ec2.ModifyInstanceAttributeRequest{EbsOptimized: booleanAttribute(*optimized)})

@@ -23,7 +23,7 @@ func interfaceTypes() resources {
 		}),
 		"AWS::EC2::EIPAssociation": {
 			service: "ec2", view: "EIP={PublicIp}", unique: "{Address}",
-			derive: func(_ *job, p object) { p["Address"] = either(p["AllocationId"], p["EIP"]) },
+			derive: func(_ *job, p object) { p["Address"] = firstNonEmpty(p["AllocationId"], p["EIP"]) },
 			find:   "DescribeAddresses AllocationIds={AllocationId} PublicIps={EIP} if={Address} > Addresses.AssociationId",
 			create: calls{"AssociateAddress * PublicIp={EIP} retry=NotAttached > AssociationId"},
 			read:   calls{"DescribeAddresses " + filter("association-id", "{id}") + " > Addresses.AssociationId={id}"},
@@ -43,7 +43,8 @@ func interfaceTypes() resources {
 				SecondaryPrivateIpAddresses={PrivateIpAddresses.Primary=false.PrivateIpAddress|[]}`,
 			update: calls{
 				modify + "Description|", modify + "SourceDestCheck|true",
-				modify + naming("ConnectionTrackingSpecification", `%.TcpEstablishedTimeout={%.TcpEstablishedTimeout|432000}
+				modify + withNoun("ConnectionTrackingSpecification",
+					`%.TcpEstablishedTimeout={%.TcpEstablishedTimeout|432000}
 					%.UdpStreamTimeout={%.UdpStreamTimeout|180} %.UdpTimeout={%.UdpTimeout|30}`)[0],
 				defaultGroup("{now.VpcId} unless={GroupSet}"), modify + "Groups={result} Groups={GroupSet}",
 			},
@@ -54,7 +55,7 @@ func interfaceTypes() resources {
 				" > NetworkInterfaces.Attachment.InstanceId={InstanceId}.AttachmentId",
 			derive: func(_ *job, p object) {
 				if len(p) > 0 {
-					p["DeleteOnTermination"] = either(p["DeleteOnTermination"], true)
+					p["DeleteOnTermination"] = firstNonEmpty(p["DeleteOnTermination"], true)
 				}
 			},
 			create: calls{"AttachNetworkInterface * > AttachmentId"},
@@ -69,7 +70,7 @@ func interfaceTypes() resources {
 
 // primaryAddress returns the primary private IP address in a network interface's normalized properties, or nil.
 func primaryAddress(p object) any {
-	return either(get(p, "PrivateIpAddresses.Primary=true.0.PrivateIpAddress"), p["PrivateIpAddress"])
+	return firstNonEmpty(get(p, "PrivateIpAddresses.Primary=true.0.PrivateIpAddress"), p["PrivateIpAddress"])
 }
 
 func primaryAddressDiffers(before, after object) bool {
@@ -79,7 +80,7 @@ func primaryAddressDiffers(before, after object) bool {
 
 // checkPrimaryAddress fails an update that specifies a primary address other than the interface's current one.
 func checkPrimaryAddress(j *job) {
-	have := text(j.now()["PrivateIpAddress"])
+	have := text(j.describeExisting()["PrivateIpAddress"])
 	if want := primaryAddress(j.kind.canonical(j.given)); want != nil && text(want) != have {
 		j.fail("The primary address %s cannot be changed. Set PrivateIpAddress to replace the network interface.", have)
 	}
@@ -105,8 +106,8 @@ func applyAddresses(j *job) {
 		if j.Previous == nil || !j.changed(name, kind.count) {
 			continue
 		}
-		have, wanted := get(j.now(), kind.path), get(j.given, kind.path)
-		unnamed := without(without(have, wanted, ""), j.now()["PrivateIpAddress"], "")
+		have, wanted := get(j.describeExisting(), kind.path), get(j.given, kind.path)
+		unnamed := without(without(have, wanted, ""), j.describeExisting()["PrivateIpAddress"], "")
 		request := kind.action + " NetworkInterfaceId={id} if={item} "
 		j.with(unnamed[min(max(count, 0), len(unnamed)):], "Unassign"+request+name+"={item}")
 		j.with(without(wanted, have, ""), "Assign"+request+name+"={item}")

@@ -39,8 +39,8 @@ func (p *Provider) Lookup(ctx context.Context, who iam.Principal, function strin
 	case "alarm":
 		_, name, _ := strings.Cut(args[0], ":alarm:")
 		out := j.send("monitoring", "DescribeAlarms",
-			object{"AlarmNames": either(name, args[0]), "AlarmTypes": []any{"MetricAlarm", "CompositeAlarm"}})
-		found := either(get(out, "MetricAlarms"), get(out, "CompositeAlarms"))
+			object{"AlarmNames": firstNonEmpty(name, args[0]), "AlarmTypes": []any{"MetricAlarm", "CompositeAlarm"}})
+		found := firstNonEmpty(get(out, "MetricAlarms"), get(out, "CompositeAlarms"))
 		if v = walk(found, []string{"AlarmArn=" + args[0], "0", "StateValue"}); v == nil {
 			j.fail("The alarm does not exist.")
 		}
@@ -83,7 +83,7 @@ func (j *job) ofType(kind string, value any) any {
 func (j *job) named(kind, given string) (found any) {
 	value := given
 	if kind == "AWS::EC2::Image::Id" {
-		value = j.ownImage(given)
+		value = j.localImage(given)
 	}
 	if value != "" {
 		j.try("NotFound,Malformed,InvalidParameterValue", func() { found = first(j.ofType(kind, value)) })
@@ -111,8 +111,8 @@ func (j *job) attributeOf(described any, attribute string) string {
 
 func (j *job) parameter(name string, secure bool) any {
 	found := get(j.send("ssm", "GetParameters", object{"Names": name, "WithDecryption": secure}), "Parameters.0")
-	if found == nil && imageParameter.MatchString(name) && j.published(name) != "" {
-		return j.published(name)
+	if found == nil && imageParameter.MatchString(name) && j.publishedImage(name) != "" {
+		return j.publishedImage(name)
 	}
 	if found == nil {
 		j.fail("Unable to fetch parameters [%s] from parameter store for this account.", errs.Clip(name))
@@ -175,7 +175,7 @@ func (j *job) object(location string) string {
 	}
 	in := object{"Headers": object{"Range": "bytes=0-" + strconv.Itoa(template.MaxBytes)}}
 	in["Bucket"], in["Key"] = objectAt(u, j.provider.env.Domains)
-	set(in, "Query.versionId", either(u.Query().Get("versionId")))
+	set(in, "Query.versionId", firstNonEmpty(u.Query().Get("versionId")))
 	body := text(get(j.send("s3", "GetObject", in), "Body"))
 	if j.err != nil && errs.KindOf(j.err) != errs.Unavailable {
 		j.err = template.Invalid("S3 error: %s", stack.Message(j.err))

@@ -10,7 +10,7 @@ import (
 func eachAttribute(line, attributes string) (all calls) {
 	for _, word := range words(attributes) {
 		name, _, _ := strings.Cut(word, "|")
-		all = append(all, naming(name, line+"={"+word+"}")...)
+		all = append(all, withNoun(name, line+"={"+word+"}")...)
 	}
 	return all
 }
@@ -87,7 +87,7 @@ func messagingTypes() resources {
 				"ListSubscriptionsByTopic TopicArn={id} as=Subscription > Subscriptions",
 			},
 			remove:  calls{"DeleteTopic TopicArn={id}"},
-			observe: func(j *job, d object) { j.onlyGiven(d, "Subscription", "Endpoint") },
+			observe: func(j *job, d object) { j.onlyDeclared(d, "Subscription", "Endpoint") },
 			apply: func(j *job) {
 				j.do("Subscribe TopicArn={id} *=item added=Subscription")
 				for _, gone := range without(j.old["Subscription"], j.given["Subscription"], "") {

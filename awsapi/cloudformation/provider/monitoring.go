@@ -7,7 +7,7 @@ func monitoringTypes() resources {
 			create: calls{"Put" + kind + " *"},
 			update: append(tagCalls("TagResource", "UntagResource", "ResourceARN={now.AlarmArn}"),
 				"Put"+kind+" * -Tags AlarmName={id}"),
-			read:    naming(kind, "DescribeAlarms AlarmNames={id} AlarmTypes=% > %s"),
+			read:    withNoun(kind, "DescribeAlarms AlarmNames={id} AlarmTypes=% > %s"),
 			details: calls{"ListTagsForResource ResourceARN={now.AlarmArn} as=Tags > Tags"},
 			remove:  calls{"DeleteAlarms AlarmNames={id}"},
 		}

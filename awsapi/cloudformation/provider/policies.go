@@ -61,8 +61,8 @@ func (p *Provider) withPolicies(name string, kind *resource, t *stack.Type) *sta
 		}
 		if j.err == nil {
 			delete(j.Memo, memoSettled)
-			j.remark(j.mapImages(copyOf(j.Properties))...)
-			j.remarkOnEndpoint()
+			j.addStatusReason(j.mapImages(copyOf(j.Properties))...)
+			j.addEndpointStatusReason()
 		}
 	})
 	if name == groupType {
@@ -74,22 +74,22 @@ func (p *Provider) withPolicies(name string, kind *resource, t *stack.Type) *sta
 	return t
 }
 
-// remark appends sentences to the status reason of the step's final stack event.
-func (j *job) remark(sentences ...string) {
+// addStatusReason appends sentences to the status reason of the step's final stack event.
+func (j *job) addStatusReason(sentences ...string) {
 	for _, s := range sentences {
-		if !strings.Contains(j.Remark, s) {
-			j.Remark = strings.TrimSpace(j.Remark + " " + s)
+		if !strings.Contains(j.StatusReason, s) {
+			j.StatusReason = strings.TrimSpace(j.StatusReason + " " + s)
 		}
 	}
 }
 
-func (j *job) remarkOnEndpoint() {
+func (j *job) addEndpointStatusReason() {
 	switch service := after(j.Properties["ServiceName"], "."); {
 	case j.Type != "AWS::EC2::VPCEndpoint":
 	case service == "ssm":
-		j.remark("The endpoint serves only Parameter Store: this cloud does not provide the SSM Agent services.")
+		j.addStatusReason("The endpoint serves only Parameter Store: this cloud does not provide the SSM Agent services.")
 	case among(service, "ssmmessages ec2messages"):
-		j.remark("The endpoint has no effect: this cloud does not provide the SSM Agent services.")
+		j.addStatusReason("The endpoint has no effect: this cloud does not provide the SSM Agent services.")
 	}
 }
 
@@ -162,8 +162,8 @@ func (f form) check(v any, at ...string) (problems []template.Problem) {
 	return problems
 }
 
-// having returns a stack.Type.Check for a type without a schema.
-func having(properties forms) func(*template.Template, string, *stack.Spec) []template.Problem {
+// checkProperties returns a stack.Type.Check for a type without a schema.
+func checkProperties(properties forms) func(*template.Template, string, *stack.Spec) []template.Problem {
 	return func(_ *template.Template, _ string, spec *stack.Spec) []template.Problem {
 		return form{members: properties}.check(spec.Properties, "Properties")
 	}

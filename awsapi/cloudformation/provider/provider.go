@@ -86,7 +86,8 @@ func (p *Provider) Publish(ctx context.Context, who iam.Principal, topic, subjec
 // code.
 func (p *Provider) Invoke(ctx context.Context, r *stack.Request, service, action string, input any) (any, error) {
 	caller := awshttp.Caller{
-		Who: r.Who, Origin: httpd.Origin{Secure: true}, UserAgent: stack.Principal, Keys: r.Who.Facts.Conditions(),
+		Who: r.Who, Origin: httpd.Origin{Secure: true}, UserAgent: stack.Principal,
+		Keys:    r.Who.ContextKeys.Conditions(),
 		Secrets: r,
 	}
 	caller.Who.Budget = new(iam.Budget)

@@ -18,7 +18,8 @@ var rewrite = flag.Bool("rewrite", false, "write the list of types in the refere
 func TestCallsFitTheModels(t *testing.T) {
 	p := New(awsapi.Environment{}, nil)
 	for name, r := range p.declarations() {
-		for _, line := range slices.Concat(r.create, r.update, r.remove, r.read, r.details, calls{r.find, r.former}) {
+		for _, line := range slices.Concat(r.create, r.update, r.remove, r.read, r.details,
+			calls{r.find, r.readPrevious}) {
 			c := parseCall(r.service, line)
 			m := p.models()[c.service]
 			for _, member := range c.members {

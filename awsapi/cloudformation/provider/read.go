@@ -31,8 +31,8 @@ func (j *job) describe() object {
 	return j.described
 }
 
-// now is like describe for a resource that must exist.
-func (j *job) now() object {
+// describeExisting is like describe for a resource that must exist.
+func (j *job) describeExisting() object {
 	d := j.describe()
 	if d == nil && j.err == nil {
 		j.err = errs.New(errs.NotFound, "NotFound", "%s",
@@ -44,7 +44,7 @@ func (j *job) now() object {
 // description returns the resource's full description. It adds the results of the as= calls in more and resource.read,
 // and then applies the field mappings in resource.view.
 func (j *job) description(more calls) object {
-	d := copyOf(j.now())
+	d := copyOf(j.describeExisting())
 	for _, line := range append(more, j.kind.read...) {
 		if c := parseCall(j.kind.service, line); c.options["as"] != "" {
 			d[c.options["as"]] = j.perform(c)
@@ -148,8 +148,8 @@ func pruned(v any) any {
 	return v
 }
 
-// onlyGiven filters the list d[name] down to the items that the template declares, matched by key. It is for lists that
-// also hold defaults or items added by other resources.
-func (j *job) onlyGiven(d object, name, key string) {
+// onlyDeclared filters the list d[name] down to the items that the template declares, matched by key. It is for lists
+// that also hold defaults or items added by other resources.
+func (j *job) onlyDeclared(d object, name, key string) {
 	d[name] = without(d[name], without(d[name], j.given[name], key), key)
 }

@@ -175,7 +175,7 @@ func recordBatches(byName map[string][]any) (batches [][]any) {
 		// An UPSERT counts twice.
 		for _, change := range slices.Concat(byName[name], list(get(byName[name], "Action=UPSERT"))) {
 			records := get(change, "ResourceRecordSet.ResourceRecords")
-			data := texts(either(get(records, "Value"), records))
+			data := texts(firstNonEmpty(get(records, "Value"), records))
 			values += max(1, len(data))
 			characters += len(strings.Join(data, ""))
 		}
@@ -202,10 +202,11 @@ func domainName(v any) string {
 func recordOf(p object) object {
 	record := object{}
 	for _, name := range words(recordMembers) {
-		set(record, name, either(p[name]))
+		set(record, name, firstNonEmpty(p[name]))
 	}
 	if record["AliasTarget"] != nil {
-		set(record, "AliasTarget.EvaluateTargetHealth", either(get(p, "AliasTarget.EvaluateTargetHealth"), false))
+		set(record, "AliasTarget.EvaluateTargetHealth",
+			firstNonEmpty(get(p, "AliasTarget.EvaluateTargetHealth"), false))
 	}
 	return record
 }
@@ -226,7 +227,7 @@ func zoneOf(j *job, p object) string {
 // groupRecords returns the records of a group by key.
 func groupRecords(j *job) object {
 	places, common := object{}, ""
-	if either(j.given["HostedZoneId"], j.given["HostedZoneName"]) != nil {
+	if firstNonEmpty(j.given["HostedZoneId"], j.given["HostedZoneName"]) != nil {
 		common = zoneOf(j, j.given)
 	}
 	for _, item := range list(j.given["RecordSets"]) {

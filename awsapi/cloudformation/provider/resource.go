@@ -32,9 +32,9 @@ type resource struct {
 
 	unique string // with find or locate: an expression whose value is unique to the resource
 
-	unchecked bool   // skip the check for an existing resource: none can be found, or a rollback restores it
-	former    string // a call before the creation, whose result a rollback restores
-	create    calls  // the last result is the id, unless that is known before
+	unchecked    bool   // skip the check for an existing resource: none can be found, or a rollback restores it
+	readPrevious string // a call before the creation, whose result a rollback restores
+	create       calls  // the last result is the id, unless that is known before
 	// An update call runs if a property that it uses has changed. It also runs after creation if it uses a property
 	// that create does not. It must be idempotent.
 	update  calls
@@ -85,14 +85,14 @@ type resource struct {
 
 // Keys of stack.State.Memo, the per-resource state that persists between steps.
 const (
-	memoID      = "id"      // ID that the resource will have
-	memoSecret  = "secret"  // the secret of a new access key or key pair
-	memoOthers  = "others"  // ids of earlier resources with the same tags
-	memoFormer  = "former"  // see resource.former
-	memoApplied = "applied" // id of the step that has made all its changes and is only waiting
-	memoDeleted = "deleted" // the same, for a deletion
-	memoShared  = "shared"  // present if the resource belongs to another, and so is not deleted
-	memoFixed   = "fixed"   // hash of the immutable properties, saved when an update tries to change them
+	memoID       = "id"      // ID that the resource will have
+	memoSecret   = "secret"  // the secret of a new access key or key pair
+	memoOthers   = "others"  // ids of earlier resources with the same tags
+	memoPrevious = "former"  // see resource.readPrevious
+	memoApplied  = "applied" // id of the step that has made all its changes and is only waiting
+	memoDeleted  = "deleted" // the same, for a deletion
+	memoShared   = "shared"  // present if the resource belongs to another, and so is not deleted
+	memoFixed    = "fixed"   // hash of the immutable properties, saved when an update tries to change them
 )
 
 // typeOf builds the stack.Type that executes a resource declaration.

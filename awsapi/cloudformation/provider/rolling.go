@@ -23,7 +23,7 @@ const (
 // The server may crash between an API call and the commit of this state. So each change is recorded here first, and
 // applied the next time the step runs. Changes are idempotent.
 type rollout struct {
-	remnants
+	rollbackState
 	Step string
 
 	Old    []string // instances to replace
@@ -40,8 +40,8 @@ type rollout struct {
 	Begun, Simulated bool
 }
 
-// remnants holds the state that a rollback needs from the preceding update.
-type remnants struct {
+// rollbackState holds the state that a rollback needs from the preceding update.
+type rollbackState struct {
 	Launch    string   // the hash of the launch properties before the update
 	Former    []string // the instances before the update
 	Suspects  []string // new instances that have not signaled success
@@ -63,7 +63,7 @@ func (j *job) updateGroup(settle func() bool) {
 	defer func() { j.Memo[memoRollout] = text(r.rollout) }()
 	if r.Step != j.StepID {
 		r.plan()
-		j.pend()
+		j.markPending()
 		return
 	}
 	if !r.Begun {
@@ -93,7 +93,7 @@ func (r *roller) onProcesses(action string) {
 
 // members returns the instances that are in service or pending.
 func (r *roller) members() []any {
-	return slices.DeleteFunc(slices.Clone(list(r.now()["Instances"])), func(m any) bool {
+	return slices.DeleteFunc(slices.Clone(list(r.describeExisting()["Instances"])), func(m any) bool {
 		return !inService(m) && !strings.HasPrefix(text(get(m, "LifecycleState")), "Pending")
 	})
 }
@@ -137,7 +137,7 @@ func (r *roller) plan() {
 	if r.err != nil {
 		return
 	}
-	r.rollout = rollout{remnants: r.remnants, Step: r.StepID, Known: ids}
+	r.rollout = rollout{rollbackState: r.rollbackState, Step: r.StepID, Known: ids}
 	switch {
 	case !r.relaunches():
 	case r.Launch == launchHash(r.given): // returning to the original launch properties
@@ -146,7 +146,7 @@ func (r *roller) plan() {
 		r.Old, r.Former, r.Launch = ids, ids, launchHash(r.old)
 	}
 	if len(r.Old) > 0 {
-		already := slices.Concat(r.Suspended, texts(get(r.now(), "SuspendedProcesses.ProcessName")))
+		already := slices.Concat(r.Suspended, texts(get(r.describeExisting(), "SuspendedProcesses.ProcessName")))
 		r.Suspended = append(r.Suspended, except(texts(get(r.policy, "SuspendProcesses")), already)...)
 	}
 	if r.changed("DesiredCapacity") && r.given["DesiredCapacity"] != nil {
@@ -159,7 +159,7 @@ func (r *roller) dropUnmetCapacity() {
 	if r.Desired == nil {
 		return
 	}
-	if enough := max(r.usualCapacity(), capacityOf(r.members())); enough < r.desired() {
+	if enough := max(r.baseCapacity(), capacityOf(r.members())); enough < r.desired() {
 		r.setCapacity(enough)
 	}
 }
@@ -175,7 +175,7 @@ func (r *roller) begin() {
 			"UpdateAutoScalingGroup"+thisGroup+"MinSize MaxSize DesiredCapacity if={result}")
 	}
 	for _, m := range r.members() { // launched between the plan and the new settings
-		if !slices.Contains(r.Known, idOf(m)) && r.relaunches() && outdated(m, r.now()) {
+		if !slices.Contains(r.Known, idOf(m)) && r.relaunches() && outdated(m, r.describeExisting()) {
 			r.Old, r.Known = append(r.Old, idOf(m)), append(r.Known, idOf(m))
 		}
 	}
@@ -193,7 +193,7 @@ func outdated(member, group any) bool {
 }
 
 func (r *roller) batchSize() int { return max(1, number(get(r.policy, "MaxBatchSize"))) }
-func (r *roller) desired() int   { return number(r.now()["DesiredCapacity"]) }
+func (r *roller) desired() int   { return number(r.describeExisting()["DesiredCapacity"]) }
 
 // roll makes the changes of the current batch, waits for its instances, and plans the next batch.
 func (r *roller) roll() {
@@ -203,11 +203,11 @@ func (r *roller) roll() {
 		r.awaitMembers()
 	}
 	if r.err == nil && len(r.Awaited) > 0 {
-		r.judgeBatch()
+		r.evaluateBatch()
 	}
 	if old := r.obsolete(); r.err == nil && len(old) > 0 {
 		r.planBatch(old)
-		r.pend()
+		r.markPending()
 	}
 }
 
@@ -220,7 +220,7 @@ func (r *roller) changeMembers() {
 	for _, m := range old {
 		if slices.Contains(r.Batch, idOf(m)) {
 			// The extra instances launched for the update replace the last old ones, so those decrement the capacity.
-			last := r.Desired != nil && r.desired()-left >= r.usualCapacity()
+			last := r.Desired != nil && r.desired()-left >= r.baseCapacity()
 			r.with(object{"InstanceId": idOf(m), "ShouldDecrementDesiredCapacity": last},
 				"TerminateInstanceInAutoScalingGroup *=item")
 			left -= weightOf(m)
@@ -231,9 +231,9 @@ func (r *roller) changeMembers() {
 	}
 }
 
-// usualCapacity returns the desired capacity from before the update raised it, clamped to the group's size limits.
-func (r *roller) usualCapacity() int {
-	return min(max(*r.Desired, number(r.now()["MinSize"])), number(r.now()["MaxSize"]))
+// baseCapacity returns the desired capacity from before the update raised it, clamped to the group's size limits.
+func (r *roller) baseCapacity() int {
+	return min(max(*r.Desired, number(r.describeExisting()["MinSize"])), number(r.describeExisting()["MaxSize"]))
 }
 
 // awaitMembers waits until the group has its capacity again, or MinActiveInstancesPercent of it.
@@ -253,21 +253,21 @@ func (r *roller) awaitMembers() {
 		return
 	case waited > readyTime:
 		obstacle = "The wait timed out."
-	case missing && get(r.now(), "SuspendedProcesses.ProcessName=Launch") != nil:
+	case missing && get(r.describeExisting(), "SuspendedProcesses.ProcessName=Launch") != nil:
 		obstacle = "The Launch process is suspended."
 	case missing && waited > retryTime:
 		obstacle = text(r.do("DescribeScalingActivities MaxRecords=1" + thisGroup +
 			"> Activities.StatusCode=Failed.0.StatusMessage"))
 	}
-	switch enough := active >= share(r.desired(), get(r.policy, "MinActiveInstancesPercent")); {
+	switch enough := active >= percentOf(r.desired(), get(r.policy, "MinActiveInstancesPercent")); {
 	case r.err != nil:
 	case obstacle == "" && (missing || !enough):
-		r.pend()
+		r.markPending()
 	case !enough:
 		r.fail("Group did not stabilize: %d of %d are in service. %s", active, r.desired(), obstacle)
 	case len(fresh) > 0 && r.waitsOnSignals():
 		r.note("New instance(s) added to autoscaling group - Waiting on %d resource signal(s) with a timeout of %s.",
-			len(fresh), either(get(r.policy, "PauseTime"), "PT5M"))
+			len(fresh), firstNonEmpty(get(r.policy, "PauseTime"), "PT5M"))
 		fallthrough
 	default:
 		r.Awaited, r.Since = fresh, r.Elapsed
@@ -276,8 +276,8 @@ func (r *roller) awaitMembers() {
 
 func (r *roller) waitsOnSignals() bool { return isSet(get(r.policy, "WaitOnResourceSignals")) }
 
-// judgeBatch waits for the signals of the new instances, or for the PauseTime.
-func (r *roller) judgeBatch() {
+// evaluateBatch waits for the signals of the new instances, or for the PauseTime.
+func (r *roller) evaluateBatch() {
 	passed, failed, pause := r.Awaited, 0, duration(get(r.policy, "PauseTime"), 0)
 	if r.waitsOnSignals() {
 		passed, pause = nil, duration(get(r.policy, "PauseTime"), signalTime)
@@ -297,13 +297,13 @@ func (r *roller) judgeBatch() {
 			"counted as a FAILURE.", silent)
 		failed += silent
 	}
-	percent := either(get(r.policy, "MinSuccessfulInstancesPercent"), 100)
+	percent := firstNonEmpty(get(r.policy, "MinSuccessfulInstancesPercent"), 100)
 	switch total := max(len(r.Old), r.Judged+len(r.Awaited)); {
 	case r.err != nil:
-	case r.Failed+failed > total-share(total, percent):
+	case r.Failed+failed > total-percentOf(total, percent):
 		r.failShare(r.Failed+failed, "FAILURE", total, percent)
 	case !over && (silent > 0 || !r.waitsOnSignals()):
-		r.pend()
+		r.markPending()
 	default:
 		r.Failed, r.Judged = r.Failed+failed, r.Judged+len(r.Awaited)
 		r.Known, r.Awaited = append(r.Known, r.Awaited...), nil
@@ -320,7 +320,7 @@ func (r *roller) planBatch(old []any) {
 	if len(suspects) > 0 {
 		old, spare = suspects, max(spare, pendingIn(suspects))
 	}
-	n, most := min(r.batchSize(), len(old)), number(r.now()["MaxSize"])
+	n, most := min(r.batchSize(), len(old)), number(r.describeExisting()["MaxSize"])
 	switch {
 	case spare < n && pendingIn(r.members()) > 0 && r.Elapsed-r.Since < readyTime:
 		return // more instances are on their way
@@ -342,18 +342,18 @@ func (r *roller) planBatch(old []any) {
 // finish reverts the temporary changes that the update made.
 func (r *roller) finish() {
 	if r.Desired != nil {
-		r.setCapacity(r.usualCapacity())
+		r.setCapacity(r.baseCapacity())
 	}
 	r.onProcesses("ResumeProcesses")
 	if r.err != nil {
 		return
 	}
 	if r.Simulated {
-		r.remark(simulatedRemark)
+		r.addStatusReason(simulatedStatusReason)
 	}
-	kept := remnants{Launch: r.Launch, Former: r.Former} // needed for a rollback if another resource fails
+	kept := rollbackState{Launch: r.Launch, Former: r.Former} // needed for a rollback if another resource fails
 	if r.Launch == launchHash(r.given) {
-		kept = remnants{}
+		kept = rollbackState{}
 	}
-	r.rollout = rollout{remnants: kept}
+	r.rollout = rollout{rollbackState: kept}
 }

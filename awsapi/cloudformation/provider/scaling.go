@@ -125,19 +125,19 @@ func deriveGroup(j *job, p object) {
 
 func observeGroup(j *job, d object) {
 	d["VPCZoneIdentifier"] = strings.Join(slices.Sorted(slices.Values(words(text(d["VPCZoneIdentifier"])))), ",")
-	j.onlyGiven(d, "LifecycleHookSpecificationList", "LifecycleHookName")
+	j.onlyDeclared(d, "LifecycleHookSpecificationList", "LifecycleHookName")
 }
 
 // awaitCapacity waits until a group has launched its instances. Instances waiting for a lifecycle hook count as
 // launched.
 func awaitCapacity(j *job) {
-	missing := number(j.now()["DesiredCapacity"])
-	for _, instance := range list(j.now()["Instances"]) {
+	missing := number(j.describeExisting()["DesiredCapacity"])
+	for _, instance := range list(j.describeExisting()["Instances"]) {
 		if among(text(get(instance, "LifecycleState")), "InService Pending:Wait") {
 			missing -= max(1, number(get(instance, "WeightedCapacity")))
 		}
 	}
-	if missing <= 0 || get(j.now(), "SuspendedProcesses.ProcessName=Launch") != nil {
+	if missing <= 0 || get(j.describeExisting(), "SuspendedProcesses.ProcessName=Launch") != nil {
 		return
 	}
 	if j.Elapsed > retryTime {

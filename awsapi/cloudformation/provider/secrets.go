@@ -79,7 +79,7 @@ var stackVersion = regexp.MustCompile(`^(stack|[0-9a-f]{16})-[A-Z2-7]{26}$`)
 
 // secretVersion returns the id of the version that has a staging label, or "".
 func secretVersion(j *job, stage string) string {
-	for id, stages := range copyOf(j.now()["VersionIdsToStages"]) {
+	for id, stages := range copyOf(j.describeExisting()["VersionIdsToStages"]) {
 		if slices.Contains(texts(stages), stage) {
 			return id
 		}

@@ -273,7 +273,7 @@ func createIngressRule(j *job, p *ruleProperties) (id string) {
 func findDefaultRule(j *job) {
 	for _, r := range findRules(j, where("group-id", desired[ruleProperties](j).GroupID)) {
 		if describedRule(r) == defaultRules()[0] && len(r.Tags) == 0 {
-			j.Memo[memoFormer] = opt.Value(r.SecurityGroupRuleId)
+			j.Memo[memoPrevious] = opt.Value(r.SecurityGroupRuleId)
 		}
 	}
 }
@@ -287,14 +287,14 @@ func createEgressRule(j *job, p *ruleProperties) string {
 }
 
 func revokeDefaultRule(j *job, p *ruleProperties) {
-	if id := j.Memo[memoFormer]; id != "" {
+	if id := j.Memo[memoPrevious]; id != "" {
 		outbound.revoke(j, p.GroupID, nil, []string{id})
 	}
 }
 
 // restoreDefaultRule puts the default egress rule back, but only when rolling back the creation that removed it.
 func restoreDefaultRule(j *job, group string) {
-	if j.Memo[memoFormer] != "" && j.undoing() {
+	if j.Memo[memoPrevious] != "" && j.undoing() {
 		j.try("Duplicate", func() { outbound.authorize(j, group, defaultRules()[0]) })
 	}
 }

@@ -25,19 +25,19 @@ const (
 	signalTime = 5 * time.Minute
 
 	// manualTag, set to "manual" on a simulated instance, turns off its implicit success signal. See job.simulated.
-	manualTag       = "aureole:signals"
-	simulatedRemark = "No signal was received: a simulated instance has no guest, and counts as a signal once it runs."
-	memoNoted       = "noted" // the step id, and how many signals it has reported as stack events
+	manualTag             = "aureole:signals"
+	simulatedStatusReason = "No signal was received: a simulated instance has no guest, and counts as a signal once it runs."
+	memoReportedSignals   = "noted" // the step id, and how many signals it has reported as stack events
 )
 
 func (p *Provider) waitTypes() map[string]*stack.Type {
 	return map[string]*stack.Type{
 		handleType: {
-			Check:  having(forms{}),
+			Check:  checkProperties(forms{}),
 			Create: p.step(nil, func(j *job) { j.ID = j.signalURL(p.env.GuestURL, rand.Text()) }),
 		},
 		conditionType: {
-			Check: having(forms{
+			Check: checkProperties(forms{
 				"Handle": anything, "Count": between(0, stack.MaxSignals),
 				"Timeout": between(1, int(longestWait.Seconds())),
 			}),
@@ -59,7 +59,7 @@ func replacesCondition(property string, before, after *stack.Spec) bool {
 }
 
 func signalCount(condition *stack.Spec) any {
-	return either(condition.Properties["Count"], get(condition.CreationPolicy, "ResourceSignal.Count"), 1)
+	return firstNonEmpty(condition.Properties["Count"], get(condition.CreationPolicy, "ResourceSignal.Count"), 1)
 }
 
 func (j *job) signalURL(endpoint, secret string) string {
@@ -143,13 +143,13 @@ func (j *job) signals(st *stack.Stack, token string) (all []stack.Signal) {
 		return nil
 	}
 	all, j.err = j.provider.stacks.Signals(j.ctx, st, token)
-	for n := number(strings.TrimPrefix(j.Memo[memoNoted], j.StepID)); n < len(all); n++ {
+	for n := number(strings.TrimPrefix(j.Memo[memoReportedSignals], j.StepID)); n < len(all); n++ {
 		status := "FAILURE"
 		if all[n].Success {
 			status = "SUCCESS"
 		}
 		j.note("Received %s signal with UniqueId %s", status, all[n].UniqueID)
-		j.Memo[memoNoted] = j.StepID + text(n+1)
+		j.Memo[memoReportedSignals] = j.StepID + text(n+1)
 	}
 	return all
 }
@@ -158,8 +158,8 @@ func (j *job) note(format string, args ...any) {
 	j.Notes = append(j.Notes, fmt.Sprintf(format, args...))
 }
 
-// pend makes the step pending without a timeout.
-func (j *job) pend() { j.err = cmp.Or(j.err, stack.ErrPending) }
+// markPending makes the step pending without a timeout.
+func (j *job) markPending() { j.err = cmp.Or(j.err, stack.ErrPending) }
 
 // simulated reports whether an instance is running on the test hypervisor. Such an instance has no guest to send a
 // signal, so it counts as a success signal unless manualTag is set.
@@ -181,36 +181,36 @@ func (j *job) onlySimulated(ids any) []string {
 	return slices.DeleteFunc(texts(ids), func(id string) bool { return !j.simulated(id) })
 }
 
-// share returns percent% of n, rounded up. An absent percent means 100.
-func share(n int, percent any) int { return (n*number(either(percent, 100)) + 99) / 100 }
+// percentOf returns percent% of n, rounded up. An absent percent means 100.
+func percentOf(n int, percent any) int { return (n*number(firstNonEmpty(percent, 100)) + 99) / 100 }
 
 // awaitCreationSignals waits for the signals that the CreationPolicy of an instance or a group demands.
 func (j *job) awaitCreationSignals() {
 	policy, all := get(j.CreationPolicy, "ResourceSignal"), j.signals(j.Stack, j.Token)
-	count := number(either(get(policy, "Count"), 1))
+	count := number(firstNonEmpty(get(policy, "Count"), 1))
 	instances := slices.Repeat(j.onlySimulated(j.ID), count) // a guest may signal several times
 	if j.Type == groupType {
-		instances = j.onlySimulated(get(j.now(), "Instances.InstanceId"))
+		instances = j.onlySimulated(get(j.describeExisting(), "Instances.InstanceId"))
 	}
-	j.judgeSignals(all, instances, count, duration(get(policy, "Timeout"), signalTime))
+	j.evaluateSignals(all, instances, count, duration(get(policy, "Timeout"), signalTime))
 }
 
-// judgeSignals completes the step when count signals have arrived or the timeout has expired, and enough of them are
+// evaluateSignals completes the step when count signals have arrived or the timeout has expired, and enough of them are
 // successes. It returns the signals, with one for each simulated instance that was needed.
-func (j *job) judgeSignals(got []stack.Signal, simulated []string, count int, timeout time.Duration) []stack.Signal {
+func (j *job) evaluateSignals(got []stack.Signal, simulated []string, count int, timeout time.Duration) []stack.Signal {
 	all := slices.Clone(got)
 	for _, id := range simulated {
 		if len(all) < count && signalOf(got, id) == nil {
 			all = append(all, stack.Signal{UniqueID: id, Success: true, Data: "simulated"})
-			j.remark(simulatedRemark)
+			j.addStatusReason(simulatedStatusReason)
 		}
 	}
-	percent := either(get(j.CreationPolicy, "AutoScalingCreationPolicy.MinSuccessfulInstancesPercent"), 100)
+	percent := firstNonEmpty(get(j.CreationPolicy, "AutoScalingCreationPolicy.MinSuccessfulInstancesPercent"), 100)
 	failed := slices.DeleteFunc(slices.Clone(all), func(s stack.Signal) bool { return s.Success })
-	needed, successes := share(count, percent), len(all)-len(failed)
+	needed, successes := percentOf(count, percent), len(all)-len(failed)
 	switch lost := len(failed) > count-needed; {
 	case !lost && len(all) < count && j.Elapsed < timeout:
-		j.pend()
+		j.markPending()
 	case !lost && successes >= needed:
 	case lost && j.Type == groupType:
 		j.failShare(len(failed), "FAILURE", count, percent)
@@ -266,7 +266,7 @@ func (j *job) awaitCondition() {
 		"Filters.Name=tag:"+stackIDTag+" Filters.Values={item} > Reservations.Instances.InstanceId"))
 	instances = slices.Repeat(instances, count/max(1, len(instances))+1)
 	data := object{}
-	for _, s := range j.judgeSignals(j.signals(st, token), instances, count, timeout) {
+	for _, s := range j.evaluateSignals(j.signals(st, token), instances, count, timeout) {
 		data[s.UniqueID] = s.Data
 	}
 	if j.err == nil {

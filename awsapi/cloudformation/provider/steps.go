@@ -45,8 +45,8 @@ func (j *job) prepare() {
 	if kind.prepare != nil {
 		kind.prepare(j)
 	}
-	if kind.former != "" {
-		j.Memo[memoFormer] = text(first(j.do(kind.former)))
+	if kind.readPrevious != "" {
+		j.Memo[memoPrevious] = text(first(j.do(kind.readPrevious)))
 	}
 	switch {
 	case kind.newID != nil:
@@ -59,7 +59,7 @@ func (j *job) prepare() {
 		}
 	case kind.tagged != "":
 		if j.Stack.Status != stack.CreateInProgress { // no existing resource can have a new stack's tags
-			j.Memo[memoOthers] = strings.Join(j.withTags(), " ")
+			j.Memo[memoOthers] = strings.Join(j.findByTags(), " ")
 		}
 		return
 	}
@@ -94,7 +94,7 @@ func (j *job) find() (id string) {
 			}
 		})
 	case kind.tagged != "":
-		for _, other := range j.withTags() {
+		for _, other := range j.findByTags() {
 			if !among(other, j.Memo[memoOthers]) {
 				id = other
 			}
@@ -106,8 +106,8 @@ func (j *job) find() (id string) {
 // absentCodes are the error codes for a resource that does not exist or whose name is invalid.
 const absentCodes = "NotFound,Malformed,Validation,InvalidParameter"
 
-// withTags returns the ids of the EC2 resources tagged with the job's stack id and logical id.
-func (j *job) withTags() (ids []string) {
+// findByTags returns the ids of the EC2 resources tagged with the job's stack id and logical id.
+func (j *job) findByTags() (ids []string) {
 	if j.kind.search != nil {
 		return j.kind.search(j,
 			slices.Concat(where("tag:"+stackIDTag, j.Stack.ARN), where("tag:"+logicalIDTag, j.LogicalID)))
@@ -125,7 +125,7 @@ func (j *job) withTags() (ids []string) {
 		}
 	}
 	for _, found := range list(get(j.send("ec2", read.action, in), read.result)) {
-		all := either(get(found, "Tags"), get(found, "TagSet"))
+		all := firstNonEmpty(get(found, "Tags"), get(found, "TagSet"))
 		if get(all, "Key="+stackIDTag+".0.Value") == j.Stack.ARN &&
 			get(all, "Key="+logicalIDTag+".0.Value") == j.LogicalID {
 			ids = append(ids, text(get(found, member)))
@@ -169,7 +169,7 @@ func (j *job) apply() {
 		if j.RollingBack {
 			tolerated = j.kind.irreversible
 		}
-		if j.kind.state != "" && among(j.state(j.now()), busyStates) {
+		if j.kind.state != "" && among(j.state(j.describeExisting()), busyStates) {
 			j.wait("the resource")
 		}
 		for i, line := range j.kind.update {
@@ -193,10 +193,10 @@ func (j *job) apply() {
 			j.Claims = nil // release the old unique name, such as a listener's previous port
 		}
 	}
-	if state := j.state(j.now()); among(state, busyStates) {
+	if state := j.state(j.describeExisting()); among(state, busyStates) {
 		j.wait("the resource")
 	} else if among(state, failedStates) {
-		j.fail("%s has the state %s. %s", j.ID, state, stateReason(j.now()))
+		j.fail("%s has the state %s. %s", j.ID, state, stateReason(j.describeExisting()))
 	}
 	if j.kind.settle != nil && j.err == nil {
 		j.kind.settle(j)
@@ -205,7 +205,7 @@ func (j *job) apply() {
 }
 
 func stateReason(d object) string {
-	return text(either(get(d, "StateReason.Message"), get(d, "State.Reason"), get(d, "Status.Message"),
+	return text(firstNonEmpty(get(d, "StateReason.Message"), get(d, "State.Reason"), get(d, "Status.Message"),
 		d["FailureMessage"], d["StatusMessage"], d["StateMessage"]))
 }
 
@@ -235,7 +235,7 @@ func (j *job) delete() {
 		}
 	}
 	j.Deleting = j.err == nil
-	if j.kind.state != "" && exists(false) && !among(j.state(j.now()), "failed rejected") {
+	if j.kind.state != "" && exists(false) && !among(j.state(j.describeExisting()), "failed rejected") {
 		j.wait("the deletion")
 	}
 }
@@ -256,6 +256,6 @@ func (j *job) identify(identifier map[string]string) {
 		if j.Type == "AWS::SecretsManager::Secret" {
 			member = "ARN"
 		}
-		j.ID = cmp.Or(text(j.now()[member]), j.ID)
+		j.ID = cmp.Or(text(j.describeExisting()[member]), j.ID)
 	}
 }

@@ -97,7 +97,7 @@ func stored[P any](j *job, properties object) *P {
 
 // current returns the description of a typed resource that must exist.
 func current[D any](j *job) *D {
-	if j.now() == nil {
+	if j.describeExisting() == nil {
 		return new(D)
 	}
 	return j.response.(*D)

@@ -37,8 +37,8 @@ func first(v any) any {
 	return nil
 }
 
-// either returns the first value that is not empty.
-func either(values ...any) any { return first(slices.DeleteFunc(values, isEmpty)) }
+// firstNonEmpty returns the first value that is not empty.
+func firstNonEmpty(values ...any) any { return first(slices.DeleteFunc(values, isEmpty)) }
 
 // copyOf returns a shallow copy of an object. The copy of any other value is empty.
 func copyOf(v any) object {
@@ -54,7 +54,7 @@ func mapItems(v any, f func(object) any) any {
 			out = append(out, result)
 		}
 	}
-	return either(out)
+	return firstNonEmpty(out)
 }
 
 // compact removes the empty fields of an object.
@@ -76,7 +76,7 @@ func walk(v any, path []string) any {
 		case part == "0":
 			v = first(v)
 		case isFilter:
-			v = either(slices.DeleteFunc(slices.Clone(list(v)), func(item any) bool {
+			v = firstNonEmpty(slices.DeleteFunc(slices.Clone(list(v)), func(item any) bool {
 				return text(template.Member(item, name)) != want
 			}))
 		case isList:
@@ -84,7 +84,7 @@ func walk(v any, path []string) any {
 			for _, item := range items {
 				all = append(all, list(template.Member(item, name))...)
 			}
-			v = either(all)
+			v = firstNonEmpty(all)
 		default:
 			v = template.Member(v, name)
 		}

@@ -38,7 +38,7 @@ func TestRestartedControllerAwaitsADetachment(t *testing.T) {
 	for restarts := range 3 {
 		request := &stack.Request{
 			State: stack.State{ID: "vol-1|i-1", Memo: map[string]string{}}, Stack: new(stack.Stack), StepID: "step",
-			Who: iam.Principal{Facts: iam.RequestKeys{}},
+			Who: iam.Principal{ContextKeys: iam.RequestKeys{}},
 		}
 		err := kind.Delete(t.Context(), request)
 		if !errors.Is(err, stack.ErrPending) || guest.detachments != 1 || !request.Deleting {

@@ -59,7 +59,7 @@ func vpcTypes() resources {
 			unique: "{VpcId}|{CidrBlock}", defaults: "AmazonProvidedIpv6CidrBlock=false",
 			create: calls{"AssociateVpcCidrBlock *"},
 			created: func(j *job) {
-				block := either(get(j.result, "CidrBlockAssociation"), get(j.result, "Ipv6CidrBlockAssociation"))
+				block := firstNonEmpty(get(j.result, "CidrBlockAssociation"), get(j.result, "Ipv6CidrBlockAssociation"))
 				j.ID = text(get(block, "AssociationId"))
 			},
 			remove: calls{"DisassociateVpcCidrBlock AssociationId={id}"},
@@ -136,7 +136,7 @@ func vpcTypes() resources {
 			service: "ec2", id: "{NetworkAclId}|{RuleNumber}|{Egress}", view: "Icmp={IcmpTypeCode}",
 			defaults: "Egress=false",
 			derive: func(_ *job, p object) {
-				p["Egress"] = strings.ToLower(text(either(p["Egress"], false)))
+				p["Egress"] = strings.ToLower(text(firstNonEmpty(p["Egress"], false)))
 				p["RuleAction"] = strings.ToLower(text(p["RuleAction"]))
 				p["RuleNumber"] = canonicalNumber(p["RuleNumber"])
 			},
@@ -146,7 +146,7 @@ func vpcTypes() resources {
 			remove: calls{"DeleteNetworkAclEntry NetworkAclId={1} RuleNumber={2} Egress={3}"},
 		},
 		"AWS::EC2::SubnetNetworkAclAssociation": {
-			service: "ec2", view: "AssociationId={id}", former: aclOfSubnet + ".NetworkAclId", unchecked: true,
+			service: "ec2", view: "AssociationId={id}", readPrevious: aclOfSubnet + ".NetworkAclId", unchecked: true,
 			find: aclOfSubnet + ".NetworkAclId={NetworkAclId}.NetworkAclAssociationId",
 			create: calls{
 				aclOfSubnet + ".0.NetworkAclAssociationId",
@@ -172,10 +172,10 @@ func vpcTypes() resources {
 		}),
 		"AWS::EC2::VPCDHCPOptionsAssociation": {
 			service: "ec2", id: "{DhcpOptionsId}|{VpcId}", unchecked: true,
-			former: "DescribeVpcs VpcIds={VpcId} > Vpcs.DhcpOptionsId",
-			create: calls{"AssociateDhcpOptions *"},
-			read:   calls{"DescribeVpcs VpcIds={2} if={2} > Vpcs.DhcpOptionsId={1}"},
-			remove: calls{"AssociateDhcpOptions VpcId={2} DhcpOptionsId={former|default}"},
+			readPrevious: "DescribeVpcs VpcIds={VpcId} > Vpcs.DhcpOptionsId",
+			create:       calls{"AssociateDhcpOptions *"},
+			read:         calls{"DescribeVpcs VpcIds={2} if={2} > Vpcs.DhcpOptionsId={1}"},
+			remove:       calls{"AssociateDhcpOptions VpcId={2} DhcpOptionsId={former|default}"},
 		},
 		"AWS::EC2::PrefixList": ec2Resource("PrefixList", "prefix-list", resource{
 			state: "State", view: "Arn={PrefixListArn}", volatile: "Version", handled: "Entries MaxEntries",
@@ -208,7 +208,7 @@ func vpcTypes() resources {
 }
 
 func destination(route object) any {
-	return network(either(route["DestinationCidrBlock"], route["DestinationIpv6CidrBlock"],
+	return network(firstNonEmpty(route["DestinationCidrBlock"], route["DestinationIpv6CidrBlock"],
 		route["DestinationPrefixListId"]))
 }
 
@@ -229,7 +229,7 @@ func describeBlock(j *job) any {
 			" > Vpcs.Ipv6CidrBlockAssociationSet.AssociationId={id}")
 	}
 	return mapItems(found, func(block object) any {
-		block["State"] = get(either(block["CidrBlockState"], block["Ipv6CidrBlockState"]), "State")
+		block["State"] = get(firstNonEmpty(block["CidrBlockState"], block["Ipv6CidrBlockState"]), "State")
 		block["Ipv6CidrBlock"] = text(block["Ipv6CidrBlock"])
 		return block
 	})
@@ -241,7 +241,7 @@ func applyEntries(j *job) {
 		return
 	}
 	const resize = "ModifyManagedPrefixList PrefixListId={id} MaxEntries if={changed.MaxEntries}"
-	grows := number(j.given["MaxEntries"]) > number(j.now()["MaxEntries"])
+	grows := number(j.given["MaxEntries"]) > number(j.describeExisting()["MaxEntries"])
 	if grows {
 		j.do(resize)
 	}

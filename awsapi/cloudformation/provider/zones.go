@@ -7,7 +7,8 @@ import "strings"
 func zoneResource(noun string, r resource) *resource {
 	subject := " ResourceId={id} ResourceType=" + strings.ToLower(noun)
 	r.service, r.tags = "route53", noun+"Tags"
-	r.update = append(r.update, naming(r.tags, "ChangeTagsForResource RemoveTagKeys={item.Key} removed=% key=Key"+subject,
+	r.update = append(r.update, withNoun(r.tags,
+		"ChangeTagsForResource RemoveTagKeys={item.Key} removed=% key=Key"+subject,
 		"ChangeTagsForResource AddTags={item} added=%"+subject)...)
 	r.details = calls{"ListTagsForResource as=" + r.tags + subject + " > ResourceTagSet.Tags"}
 	return &r

@@ -90,8 +90,8 @@ func (h *handler) serveAudited(c *call, w http.ResponseWriter, serve func(http.R
 	a.record(http.StatusOK)
 }
 
-// noteResult passes a response body to the audit log.
-func noteResult(w http.ResponseWriter, result any) {
+// auditResult passes a response body to the audit log.
+func auditResult(w http.ResponseWriter, result any) {
 	if a, ok := w.(*auditedWriter); ok {
 		a.result = result
 	}

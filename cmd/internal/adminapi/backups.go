@@ -10,7 +10,7 @@ import (
 // BackupSchedule is the body of PutBackupSchedule.
 type BackupSchedule struct {
 	backups.Policy
-	Place backups.Place `json:"place"`
+	Destination backups.Destination `json:"place"`
 }
 
 func (h *handler) putBackupSchedule(r *http.Request) (any, error) {
@@ -18,14 +18,14 @@ func (h *handler) putBackupSchedule(r *http.Request) (any, error) {
 	if err := readJSON(r, &in); err != nil {
 		return nil, err
 	}
-	return nil, h.Backups.SetSchedule(r.Context(), takeSecrets(&in.Place), in.Policy)
+	return nil, h.Backups.SetSchedule(r.Context(), takeSecrets(&in.Destination), in.Policy)
 }
 
 // takeSecrets returns the backup destination with its credentials, and strips them from the decoded request, because
 // that is written to the audit log.
-func takeSecrets(p *backups.Place) backups.Place {
+func takeSecrets(p *backups.Destination) backups.Destination {
 	whole := *p
-	*p = backups.Place{Location: whole.String()}
+	*p = backups.Destination{Location: whole.String()}
 	return whole
 }
 

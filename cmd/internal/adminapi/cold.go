@@ -17,7 +17,9 @@ type coldClass struct {
 	Target string `json:"target"` // "" disables tiering
 }
 
-func (h *handler) coldStores(r *http.Request) (any, error) { return h.Objects.Cold.Status(r.Context()) }
+func (h *handler) remoteTiers(r *http.Request) (any, error) {
+	return h.Objects.Cold.Status(r.Context())
+}
 
 func (h *handler) mapClass(r *http.Request) (any, error) {
 	var in coldClass
@@ -31,10 +33,10 @@ func (h *handler) mapClass(r *http.Request) (any, error) {
 	if err := h.Objects.Cold.Map(r.Context(), r.PathValue("class"), in.Target); err != nil {
 		return nil, err
 	}
-	return h.coldStores(r)
+	return h.remoteTiers(r)
 }
 
-func (h *handler) adoptColdStores(r *http.Request) (any, error) {
+func (h *handler) adoptRemoteTiers(r *http.Request) (any, error) {
 	return nil, h.Objects.Cold.Adopt(r.Context())
 }
 
@@ -59,8 +61,8 @@ func (h *handler) replaceTarget(r *http.Request, t delivery.Target) error {
 	return h.Targets.Put(ctx, t)
 }
 
-// ColdStores describes the remote tiers.
-func (c *Client) ColdStores(ctx context.Context) (s cold.Status, err error) {
+// RemoteTiers describes the remote tiers.
+func (c *Client) RemoteTiers(ctx context.Context) (s cold.Status, err error) {
 	return s, c.call(ctx, http.MethodGet, "cold", nil, &s)
 }
 
@@ -69,8 +71,8 @@ func (c *Client) MapStorageClass(ctx context.Context, class, target string) (s c
 	return s, c.call(ctx, http.MethodPut, "cold/classes/"+url.PathEscape(class), coldClass{target}, &s)
 }
 
-// AdoptColdStores lets a restored server write to its remote tiers.
-func (c *Client) AdoptColdStores(ctx context.Context) error {
+// AdoptRemoteTiers lets a restored server write to its remote tiers.
+func (c *Client) AdoptRemoteTiers(ctx context.Context) error {
 	return c.call(ctx, http.MethodPost, "cold/adopt", nil, nil)
 }
 

@@ -17,7 +17,7 @@ type ReleasedOrphans struct {
 
 func (h *handler) releaseOrphans(r *http.Request) (any, error) {
 	n, err := h.Repairer.ReleaseOrphans(r.Context())
-	return ReleasedOrphans{n}, refusedInDoubt(err)
+	return ReleasedOrphans{n}, explainPausedDeletion(err)
 }
 
 func (h *handler) confirmClock(r *http.Request) (any, error) {
@@ -37,10 +37,10 @@ func (c *Client) ConfirmClock(ctx context.Context) (s clock.Status, err error) {
 	return s, c.call(ctx, http.MethodPost, "clock/confirm", nil, &s)
 }
 
-// refusedInDoubt turns the repairer's refusal to delete orphaned data into a Conflict error that shows the operator the
-// reason. Other errors are returned unchanged.
-func refusedInDoubt(err error) error {
-	if errors.Is(err, repair.ErrDoubt) || errors.Is(err, repair.ErrNoneHeld) {
+// explainPausedDeletion turns the repairer's refusal to delete orphaned data into a Conflict error that shows the
+// operator the reason. Other errors are returned unchanged.
+func explainPausedDeletion(err error) error {
+	if errors.Is(err, repair.ErrOrphanRemovalPaused) || errors.Is(err, repair.ErrNoneHeld) {
 		return errs.New(errs.Conflict, "", "%v", err)
 	}
 	return err

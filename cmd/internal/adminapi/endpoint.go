@@ -60,7 +60,7 @@ func (h *handler) serveSigned(
 		return nil, c, err
 	}
 	if rt.Reach == Operator { // a scrub may take hours
-		r.GiveUpTurn()
+		r.ReleaseSlot()
 	}
 	out, err := h.perform(c)
 	if err == nil {

@@ -53,7 +53,9 @@ func (h *handler) pairRegion(r *http.Request) (any, error) {
 	return nil, h.Regions.Pair(r.Context(), p.Token, p.Reach)
 }
 
-func (h *handler) cutRegion(r *http.Request) (any, error) { return nil, h.Regions.Cut(r.Context()) }
+func (h *handler) unpairRegion(r *http.Request) (any, error) {
+	return nil, h.Regions.Unpair(r.Context())
+}
 
 func (h *handler) setRegionLimit(r *http.Request) (any, error) {
 	var l regionLimit
@@ -73,7 +75,7 @@ func (h *handler) changeSharing(r *http.Request) (any, error) {
 	case "share":
 		return nil, h.Regions.Share(ctx, id)
 	case "follow":
-		return nil, h.Regions.Follow(ctx, id, c.Replace)
+		return nil, h.Regions.ReplicateAccount(ctx, id, c.Replace)
 	case "home":
 		return nil, h.Regions.MakeHome(ctx, id)
 	case "unlock":
@@ -102,8 +104,8 @@ func (c *Client) PairRegion(ctx context.Context, p Pairing) error {
 	return c.call(ctx, http.MethodPut, "region/peer", p, nil)
 }
 
-// CutRegion unpairs this region from its peer.
-func (c *Client) CutRegion(ctx context.Context) error {
+// UnpairRegion unpairs this region from its peer.
+func (c *Client) UnpairRegion(ctx context.Context) error {
 	return c.call(ctx, http.MethodDelete, "region/peer", nil, nil)
 }
 

@@ -96,9 +96,9 @@ func (h *handler) countTask(ctx context.Context, name string) (map[string]int64,
 			"entries": int64(c.Entries), "blobs": int64(c.Blobs), "postponed": int64(c.Postponed),
 			"orphansChecked": o.Checked, "orphansRemoved": o.Removed, "orphansUnknown": o.Unknown,
 			"orphansHeld": o.Held,
-		}, refusedInDoubt(err)
+		}, explainPausedDeletion(err)
 	}
-	if doubt := h.Store.Time().Doubt; doubt != nil {
+	if doubt := h.Store.Time().Untrusted; doubt != nil {
 		return nil, errs.New(errs.Conflict, "", "lifecycle rules are paused: the clock %v; see aureole status", doubt)
 	}
 	r, err := h.Objects.Lifecycle.RunOnce(ctx)

@@ -27,7 +27,7 @@ enough free space. The remote tier keeps a copy while a backup or COMPLIANCE ret
 that you can delete the target.`
 	adopt := p.call("adopt", "Allow a restored server to write to and delete from its remote tiers", 0, "",
 		func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) {
-			return nil, cl.AdoptColdStores(ctx)
+			return nil, cl.AdoptRemoteTiers(ctx)
 		})
 	adopt.Long = `Allow a restored server to write to and delete from its remote tiers.
 
@@ -42,7 +42,7 @@ that the other needs.`
 				return cl.MapStorageClass(ctx, a[0], a[1])
 			}),
 		p.call("status", "Show the remote tiers, and the backups for which they retain deleted data", 0, "",
-			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ColdStores(ctx) }),
+			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.RemoteTiers(ctx) }),
 		p.call("forget-backups PLACE",
 			"Release deleted data that is retained only for one backup destination", 1, "PLACE",
 			func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {

@@ -30,8 +30,8 @@ const passphraseEnv = "AUREOLE_BACKUP_PASSPHRASE"
 // autoRate chooses a rate that leaves the server enough of the disk's throughput.
 const autoRate = "auto"
 
-// placeFlags are the flags for accessing a backup destination, shared by all backup commands.
-type placeFlags struct {
+// destinationFlags are the flags for accessing a backup destination, shared by all backup commands.
+type destinationFlags struct {
 	endpoint   string
 	passphrase string // name of a file
 	rate       string
@@ -41,7 +41,7 @@ type placeFlags struct {
 	known string // the passphrase, once its file was read; the file may be a pipe
 }
 
-func (f *placeFlags) define(c *cobra.Command, rate string) {
+func (f *destinationFlags) define(c *cobra.Command, rate string) {
 	c.Flags().StringVar(&f.endpoint, "endpoint-url", "",
 		"S3 endpoint `URL` for s3:// destinations; defaults to AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or Amazon S3")
 	if rate != "" {
@@ -49,12 +49,12 @@ func (f *placeFlags) define(c *cobra.Command, rate string) {
 	}
 }
 
-func (f *placeFlags) definePassphrase(c *cobra.Command) {
+func (f *destinationFlags) definePassphrase(c *cobra.Command) {
 	c.Flags().StringVar(&f.passphrase, "passphrase-file", "",
 		"`file` with the backup passphrase ("+passphraseEnv+")")
 }
 
-func (p *program) access(f *placeFlags) recovery.Access {
+func (p *program) access(f *destinationFlags) recovery.Access {
 	return recovery.Access{Endpoint: f.endpoint, Env: p.getenv, Network: p.network}
 }
 
@@ -69,7 +69,7 @@ func (p *program) getenv(name string) string {
 	return ""
 }
 
-func (p *program) repository(ctx context.Context, place string, f *placeFlags) (*backup.Repository, error) {
+func (p *program) repository(ctx context.Context, place string, f *destinationFlags) (*backup.Repository, error) {
 	t, err := recovery.OpenTarget(place, p.access(f))
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (p *program) repository(ctx context.Context, place string, f *placeFlags) (
 
 // unlock opens the repository in a target. With encrypt, an empty target becomes an encrypted repository.
 func (p *program) unlock(
-	ctx context.Context, t backup.Target, f *placeFlags, encrypt bool,
+	ctx context.Context, t backup.Target, f *destinationFlags, encrypt bool,
 ) (*backup.Repository, error) {
 	passphrase, err := p.readPassphrase(f)
 	if err != nil {
@@ -96,7 +96,7 @@ func (p *program) unlock(
 }
 
 // readPassphrase returns the passphrase, or "" if there is none.
-func (p *program) readPassphrase(f *placeFlags) (string, error) {
+func (p *program) readPassphrase(f *destinationFlags) (string, error) {
 	if f.passphrase == "" {
 		return p.getenv(passphraseEnv), nil
 	}
@@ -115,7 +115,7 @@ func (p *program) readPassphrase(f *placeFlags) (string, error) {
 	return s, nil
 }
 
-func (f *placeFlags) perSecond() (int64, error) {
+func (f *destinationFlags) perSecond() (int64, error) {
 	if f.rate == autoRate {
 		return recovery.DefaultRate, nil
 	}
@@ -127,7 +127,7 @@ func (f *placeFlags) perSecond() (int64, error) {
 }
 
 func (p *program) backup() *cobra.Command {
-	var f placeFlags
+	var f destinationFlags
 	var keys string
 	var newPassphrase, encrypt bool
 	c := &cobra.Command{
@@ -185,7 +185,7 @@ node.key elsewhere: a restored server cannot start without it.`,
 			return err
 		}
 		if recovery.IsBucket(a[0]) {
-			err = p.notItself(o.DataDir, p.access(&f).EndpointOf())
+			err = p.rejectBackupToSelf(o.DataDir, p.access(&f).EndpointOf())
 		}
 		if s.Stopped {
 			o.References = backups.ReferencesOfStopped
@@ -229,10 +229,12 @@ node.key elsewhere: a restored server cannot start without it.`,
 }
 
 // recordBackup tells the server about a backup. A failure is only a warning, since the backup itself is valid.
-func (p *program) recordBackup(c *cobra.Command, repo *backup.Repository, m *backup.Manifest, place backups.Place) {
+func (p *program) recordBackup(
+	c *cobra.Command, repo *backup.Repository, m *backup.Manifest, place backups.Destination,
+) {
 	err := p.onSocket(c, func(ctx context.Context, cl *adminapi.Client) error {
 		return cl.RecordBackup(ctx, backups.Backup{
-			ID: m.ID(), Time: m.Created, Place: place.String(), OldestEpoch: backups.OldestEpoch(ctx, repo),
+			ID: m.ID(), Time: m.Created, Destination: place.String(), OldestEpoch: backups.OldestEpoch(ctx, repo),
 		})
 	})
 	if err != nil {
@@ -240,9 +242,9 @@ func (p *program) recordBackup(c *cobra.Command, repo *backup.Repository, m *bac
 	}
 }
 
-func (p *program) backupOptions(c *cobra.Command, f *placeFlags, keys string) (o recovery.Options, err error) {
+func (p *program) backupOptions(c *cobra.Command, f *destinationFlags, keys string) (o recovery.Options, err error) {
 	o = recovery.Options{
-		Keys: keys, Log: p.quiet(), Program: buildinfo.Read().Version, References: backups.References,
+		Keys: keys, Log: p.quiet(), BinaryVersion: buildinfo.Read().Version, References: backups.References,
 		Network: p.network,
 	}
 	if o.DataDir, _, err = p.dataDir(c); err != nil {
@@ -288,9 +290,9 @@ func (p *program) snapshot(
 	return s, held, func() error { done(); return nil }, err
 }
 
-// notItself refuses a backup to a bucket on the server that is being backed up, because it would be lost together with
-// the server. This happens easily after "aureole env", which sets the endpoint for the shell.
-func (p *program) notItself(dataPath, endpoint string) error {
+// rejectBackupToSelf refuses a backup to a bucket on the server that is being backed up, because it would be lost
+// together with the server. This happens easily after "aureole env", which sets the endpoint for the shell.
+func (p *program) rejectBackupToSelf(dataPath, endpoint string) error {
 	s, err := datadir.ReadServer(dataPath)
 	if err != nil || strings.TrimSuffix(endpoint, "/") != s.Endpoint {
 		return nil
@@ -309,7 +311,7 @@ func someOf(names []string) string {
 }
 
 func (p *program) backupList() *cobra.Command {
-	var f placeFlags
+	var f destinationFlags
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "list DIRECTORY|s3://BUCKET/PREFIX", Short: "List backups, oldest first",
@@ -372,7 +374,7 @@ func listed(all []backup.Listed) []listedBackup {
 }
 
 func (p *program) backupVerify() *cobra.Command {
-	var f placeFlags
+	var f destinationFlags
 	c := &cobra.Command{
 		Use:   "verify DIRECTORY|s3://BUCKET/PREFIX [ID]",
 		Short: "Read every file of one or all backups, and report corruption",
@@ -417,7 +419,7 @@ func (p *program) backupVerify() *cobra.Command {
 }
 
 func (p *program) backupPrune() *cobra.Command {
-	var f placeFlags
+	var f destinationFlags
 	var keep int
 	c := &cobra.Command{
 		Use:   "prune DIRECTORY|s3://BUCKET/PREFIX [ID]",
@@ -438,7 +440,7 @@ func (p *program) backupPrune() *cobra.Command {
 		}
 		ctx, cancel := interrupted(c.Context())
 		defer cancel()
-		stays, err := stays(ctx, repo, keep, a[1:])
+		stays, err := retentionFilter(ctx, repo, keep, a[1:])
 		if err != nil {
 			return err
 		}
@@ -455,9 +457,11 @@ func (p *program) backupPrune() *cobra.Command {
 	return c
 }
 
-// stays returns a function that reports whether a backup is kept. If ids contains an id, every other backup is kept.
-// Otherwise the newest keep backups are kept.
-func stays(ctx context.Context, repo *backup.Repository, keep int, ids []string) (func(backup.Listed) bool, error) {
+// retentionFilter returns a function that reports whether a backup is kept. If ids contains an id, every other backup
+// is kept. Otherwise the newest keep backups are kept.
+func retentionFilter(
+	ctx context.Context, repo *backup.Repository, keep int, ids []string,
+) (func(backup.Listed) bool, error) {
 	all, err := repo.List(ctx)
 	if err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ import (
 
 // place builds a self-contained backup destination for the server, which shares neither this command's working
 // directory nor its environment.
-func (p *program) place(location string, f *placeFlags) (place backups.Place, err error) {
+func (p *program) place(location string, f *destinationFlags) (place backups.Destination, err error) {
 	if place.Passphrase, err = p.readPassphrase(f); err != nil {
 		return place, err
 	}
@@ -51,7 +51,7 @@ func (p *program) onSocket(c *cobra.Command, f func(context.Context, *adminapi.C
 }
 
 func (p *program) backupSchedule() *cobra.Command {
-	var f placeFlags
+	var f destinationFlags
 	var s adminapi.BackupSchedule
 	c := &cobra.Command{
 		Use:   "schedule DIRECTORY|s3://BUCKET/PREFIX",
@@ -80,14 +80,14 @@ stores AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY that way.`,
 		if s.Rate, err = f.perSecond(); err != nil {
 			return err
 		}
-		if s.Place, err = p.place(a[0], &f); err != nil {
+		if s.Destination, err = p.place(a[0], &f); err != nil {
 			return err
 		}
 		dir, _, err := p.dataDir(c)
 		if err != nil {
 			return err
 		}
-		if err := p.notItself(dir, s.Place.Endpoint); err != nil {
+		if err := p.rejectBackupToSelf(dir, s.Destination.Endpoint); err != nil {
 			return err
 		}
 		return p.onSocket(c, func(ctx context.Context, cl *adminapi.Client) error {
@@ -115,7 +115,7 @@ func (p *program) backupUnschedule() *cobra.Command {
 }
 
 func (p *program) backupRestoreBucket() *cobra.Command {
-	var f placeFlags
+	var f destinationFlags
 	var in backups.RestoreInput
 	c := &cobra.Command{
 		Use:   "restore-bucket BUCKET[/PREFIX]",
@@ -173,7 +173,7 @@ func backupText(s *backups.Status) string {
 	text := "none"
 	if s.Last != nil {
 		text = fmt.Sprintf("the last good one is %v old, in %s", time.Since(s.Last.Time).Round(time.Second),
-			s.Last.Place)
+			s.Last.Destination)
 	}
 	switch c := s.Schedule; {
 	case c == nil:

@@ -16,12 +16,12 @@ import (
 
 const notAuthenticated = "No signature was checked: that requires the passphrase or --node-key."
 
-func (f *placeFlags) defineAuthentication(c *cobra.Command) {
+func (f *destinationFlags) defineAuthentication(c *cobra.Command) {
 	c.Flags().StringVar(&f.nodeKey, "node-key", "", "`file` with the server's node.key, instead of a passphrase")
 	c.Flags().BoolVar(&f.unsigned, "unsigned", false, "accept a backup without a signature")
 }
 
-func (p *program) readSecrets(f *placeFlags) (s recovery.Secrets, err error) {
+func (p *program) readSecrets(f *destinationFlags) (s recovery.Secrets, err error) {
 	if s.Passphrase, err = p.readPassphrase(f); err != nil || f.nodeKey == "" {
 		return s, err
 	}
@@ -45,7 +45,7 @@ func explainUnsigned(err error) error {
 func (p *program) authenticate(
 	ctx context.Context, repo *backup.Repository, id string, s recovery.Secrets, unsigned bool,
 ) error {
-	if !s.Given() {
+	if !s.IsSet() {
 		fmt.Fprintln(p.out, notAuthenticated)
 		return nil
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/controller"
 )
 
-// greet prints the startup banner if the output is a terminal, and warns about guests abandoned by other servers on
-// this machine.
-func (p *program) greet(
+// printNextSteps prints the startup banner if the output is a terminal, and warns about guests abandoned by other
+// servers on this machine.
+func (p *program) printNextSteps(
 	ctx context.Context, s *server.Server, cfg config.Config, memory config.Memory, log *slog.Logger,
 ) {
 	if isTerminal(p.out) {
@@ -96,8 +96,8 @@ func dataFlag(dir string) string {
 	return " --data " + shellWord(dir)
 }
 
-// sayWhatRunsOn reports the guests that a server which has stopped leaves running.
-func (p *program) sayWhatRunsOn(ctx context.Context, s *server.Server, cfg config.Config, log *slog.Logger) {
+// reportRunningGuests reports the guests that a server which has stopped leaves running.
+func (p *program) reportRunningGuests(ctx context.Context, s *server.Server, cfg config.Config, log *slog.Logger) {
 	if cfg.Hypervisor != "libvirt" {
 		return
 	}

@@ -126,8 +126,8 @@ The exit status is 0 even if there are problems, and 1 if this node is stopped o
 // printClusterVersion prints the cluster version, and the version that it will advance to after a rolling upgrade.
 func printClusterVersion(w io.Writer, v kv.Version) {
 	fmt.Fprintf(w, "Cluster version: %d", v)
-	if v < kv.ProgramVersion {
-		fmt.Fprintf(w, " (rises to %d when all nodes run this release and are reachable)", kv.ProgramVersion)
+	if v < kv.BinaryVersion {
+		fmt.Fprintf(w, " (rises to %d when all nodes run this release and are reachable)", kv.BinaryVersion)
 	}
 	fmt.Fprintln(w)
 }

@@ -192,11 +192,11 @@ func checkDisk(dir string) finding {
 	if err = errors.Join(err, unix.Statfs(at, &system)); err != nil {
 		return finding{"disks", problem, err.Error(), `Look for disk errors in "dmesg".`}
 	}
-	return judgeDisk(dir, space, uint32(system.Type))
+	return diagnoseDisk(dir, space, uint32(system.Type))
 }
 
-// judgeDisk rates a file system by its free space and its type.
-func judgeDisk(dir string, space diskspace.Space, kind uint32) finding {
+// diagnoseDisk rates a file system by its free space and its type.
+func diagnoseDisk(dir string, space diskspace.Space, kind uint32) finding {
 	free := fmt.Sprintf("%s has %s free", dir, bytesText(space.Free))
 	const freeSpace, localDisk = "Free some space, or add a disk.", "Specify a directory on a local disk with --data."
 	switch {

@@ -26,7 +26,7 @@ func checkFirewalls(ctx context.Context, dir string, cfg config.Config) []findin
 			"Check from an instance that it can reach another machine."}}
 	}
 	active, _ := hostfw.Active(ctx) // only affects the message
-	all := []finding{judgeForwarding(cfg, serverRuns(ctx, dir), active, blocked)}
+	all := []finding{diagnoseForwarding(cfg, serverRuns(ctx, dir), active, blocked)}
 	for _, p := range active {
 		command := "ufw allow %d:%d/udp"
 		if p == hostfw.Docker {
@@ -43,8 +43,8 @@ func checkFirewalls(ctx context.Context, dir string, cfg config.Config) []findin
 	return all
 }
 
-// judgeForwarding turns the result of a forwarding probe into a finding.
-func judgeForwarding(cfg config.Config, serving bool, active []hostfw.Program, blocked []link.Way) finding {
+// diagnoseForwarding turns the result of a forwarding probe into a finding.
+func diagnoseForwarding(cfg config.Config, serving bool, active []hostfw.Program, blocked []link.Way) finding {
 	mode := hostfw.Mode(cfg.HostFirewall)
 	if len(blocked) == 0 {
 		what := "the host forwards probes to and from guest interfaces"
@@ -61,6 +61,6 @@ func judgeForwarding(cfg config.Config, serving bool, active []hostfw.Program, b
 	if !slices.ContainsFunc(blocked, func(w link.Way) bool { return !w.IPv6 }) {
 		result = warning // only IPv6 is blocked, which guests may not use
 	}
-	cure := hostfw.Firewalls{Prefix: cfg.HostPrefix}.Cure(mode, active)
+	cure := hostfw.Firewalls{Prefix: cfg.HostPrefix}.Remediation(mode, active)
 	return finding{"firewall", result, hostfw.Describe(blocked), strings.ToUpper(cure[:1]) + cure[1:] + "."}
 }

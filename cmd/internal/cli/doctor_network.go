@@ -17,7 +17,7 @@ func checkAddresses(cfg config.Config) []finding {
 	if err != nil {
 		return []finding{{"network", unchecked, err.Error(), "Allow netlink sockets."}}
 	}
-	all := []finding{judgePool(cfg, t)}
+	all := []finding{diagnosePool(cfg, t)}
 	if !link.HasIPv6() {
 		all = append(all, finding{"network", warning, "the kernel lacks IPv6, so guests get only IPv4",
 			"Boot without ipv6.disable=1."})
@@ -25,7 +25,7 @@ func checkAddresses(cfg config.Config) []finding {
 	return all
 }
 
-func judgePool(cfg config.Config, t *link.Topology) finding {
+func diagnosePool(cfg config.Config, t *link.Topology) finding {
 	c := netfw.Config{Masquerade: !cfg.PublicRouted}
 	for _, text := range cfg.PublicAddresses {
 		p := netip.MustParsePrefix(text) // already validated by Validate

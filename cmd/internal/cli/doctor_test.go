@@ -23,7 +23,7 @@ func TestDoctorJudgesDisks(t *testing.T) {
 		{50 << 30, unix.TMPFS_MAGIC, warning}, {50 << 30, unix.NFS_SUPER_MAGIC, warning},
 		{50 << 30, unix.EXT4_SUPER_MAGIC, passed},
 	} {
-		f := judgeDisk("/data", diskspace.Space{Free: tc.free, Size: 100 << 30}, tc.kind)
+		f := diagnoseDisk("/data", diskspace.Space{Free: tc.free, Size: 100 << 30}, tc.kind)
 		if f.Result != tc.want || (f.Fix == "") != (tc.want == passed) {
 			t.Errorf("%d bytes free on type %#x: %+v, want %s, with a fix unless ok", tc.free, tc.kind, f, tc.want)
 		}
@@ -45,7 +45,8 @@ func TestDoctorJudgesWhetherPacketsPass(t *testing.T) {
 		{"check", false, ufw, out, problem, "--host-firewall open"},
 		{"open", false, nil, out, problem, `iifname "xyu*" accept`},
 	} {
-		f := judgeForwarding(config.Config{HostPrefix: "xy", HostFirewall: tc.mode}, tc.serving, tc.active, tc.blocked)
+		f := diagnoseForwarding(config.Config{HostPrefix: "xy", HostFirewall: tc.mode}, tc.serving, tc.active,
+			tc.blocked)
 		if f.Result != tc.result || !strings.Contains(f.What+f.Fix, tc.says) {
 			t.Errorf("%+v: %+v", tc, f)
 		}
@@ -58,7 +59,7 @@ func TestDoctorSaysWhoReachesPublicAddresses(t *testing.T) {
 	for pool, want := range map[string]string{
 		"192.168.1.0/27": "include 192.168.1.1", "192.168.1.192/27": "of eth1", "100.65.0.0/16": "not on a LAN",
 	} {
-		if f := judgePool(config.Config{PublicAddresses: []string{pool}}, host); !strings.Contains(f.What, want) {
+		if f := diagnosePool(config.Config{PublicAddresses: []string{pool}}, host); !strings.Contains(f.What, want) {
 			t.Errorf("the pool %s: %+v, want %q", pool, f, want)
 		}
 	}

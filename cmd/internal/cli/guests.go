@@ -141,7 +141,7 @@ func (p *program) powerOff(ctx context.Context, cfg config.Config) error {
 	}
 	dir, byOwner, removed := instanceDir(cfg), map[string][]string{}, 0
 	for _, g := range guests {
-		if samePlace(instanceDirOf(g), dir) {
+		if samePath(instanceDirOf(g), dir) {
 			byOwner[g.Owner] = append(byOwner[g.Owner], g.Name)
 		}
 	}
@@ -162,8 +162,8 @@ func (p *program) powerOff(ctx context.Context, cfg config.Config) error {
 	return err
 }
 
-// samePlace reports whether two paths are equal, or lead to the same file.
-func samePlace(a, b string) bool {
+// samePath reports whether two paths are equal, or lead to the same file.
+func samePath(a, b string) bool {
 	x, errA := os.Stat(a)
 	y, errB := os.Stat(b)
 	return a == b || errA == nil && errB == nil && os.SameFile(x, y)

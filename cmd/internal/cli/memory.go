@@ -40,17 +40,17 @@ func limitMemory(cfg config.Config, environ []string) (stop func()) {
 	debug.SetMemoryLimit(limit)
 	quit := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Go(func() { followLiveHeap(limit, !set("GOGC"), quit) })
+	wg.Go(func() { adjustMemoryLimit(limit, !set("GOGC"), quit) })
 	return func() {
 		close(quit)
 		wg.Wait()
 	}
 }
 
-// followLiveHeap raises the memory limit while the server needs more, as with many devices, users or instances.
+// adjustMemoryLimit raises the memory limit while the server needs more, as with many devices, users or instances.
 // Otherwise the GC would run all the time, take half of the CPU time and free nothing. With setPercent, it
 // also applies growthPercent. It acts after each collection, so that it keeps up with a heap that grows fast.
-func followLiveHeap(configured int64, setPercent bool, quit <-chan struct{}) {
+func adjustMemoryLimit(configured int64, setPercent bool, quit <-chan struct{}) {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"},
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"},

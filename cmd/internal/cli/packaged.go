@@ -13,7 +13,7 @@ import (
 
 // Where the .deb and the .rpm install the binary and the settings of its service.
 const (
-	packagedProgram  = "/usr/bin/aureole"
+	packagedBinary   = "/usr/bin/aureole"
 	packagedSettings = "/etc/aureole/aureole.yaml"
 )
 
@@ -35,7 +35,7 @@ func (p *program) environToFindServer(c *cobra.Command) []string {
 
 func isPackaged() bool {
 	self, _ := os.Executable()
-	return self == packagedProgram
+	return self == packagedBinary
 }
 
 // packagedEnviron returns the variables that give a command the settings of the packaged service.

@@ -33,7 +33,7 @@ func (p *program) region() *cobra.Command {
 	status.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	c.AddCommand(p.regionToken(), p.regionPair(), status,
 		p.changePair("cut", "Unpair without contacting the other region; data and lock guards are kept", "",
-			func(ctx context.Context, cl *adminapi.Client, _ string) error { return cl.CutRegion(ctx) }),
+			func(ctx context.Context, cl *adminapi.Client, _ string) error { return cl.UnpairRegion(ctx) }),
 		p.changePair("limit",
 			"Limit each node's bandwidth to the other region, in bytes per second: 10MiB, or 0", "SIZE",
 			func(ctx context.Context, cl *adminapi.Client, size string) error {

@@ -15,7 +15,7 @@ import (
 )
 
 func (p *program) restore() *cobra.Command {
-	var f placeFlags
+	var f destinationFlags
 	var id string
 	o := recovery.RestoreOptions{}
 	c := &cobra.Command{
@@ -83,7 +83,7 @@ from early builds have no signature, and need --unsigned.`,
 			bytesText(m.Bytes))
 		fmt.Fprintln(p.out,
 			"Backups do not include settings. Configure the server again, for example with --require-mfa.")
-		if !o.Given() {
+		if !o.IsSet() {
 			fmt.Fprintln(p.out, notAuthenticated)
 		}
 		if o.NoKeys {

@@ -104,18 +104,18 @@ func (p *program) runServer(
 	serving, stop := context.WithCancel(ctx)
 	var greeting sync.WaitGroup
 	greeting.Go(func() {
-		p.greet(serving, s, cfg, memory, log)
+		p.printNextSteps(serving, s, cfg, memory, log)
 		endQuiet()
 	})
 	err = s.Run(ctx, force)
 	stop()
 	greeting.Wait()
-	p.sayWhatRunsOn(context.WithoutCancel(ctx), s, cfg, log)
+	p.reportRunningGuests(context.WithoutCancel(ctx), s, cfg, log)
 	return err
 }
 
 // signals returns a context that the first SIGINT, SIGTERM or SIGHUP cancels, and a channel that the second one closes.
-// A third one ends the process at once. SIGPWR cancels the context with server.ErrHostGoesDown, and does not count
+// A third one ends the process at once. SIGPWR cancels the context with server.ErrHostShutdown, and does not count
 // toward the three.
 func signals(parent context.Context) (ctx context.Context, force <-chan struct{}, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
@@ -131,7 +131,7 @@ func signals(parent context.Context) (ctx context.Context, force <-chan struct{}
 			case sig := <-caught:
 				switch {
 				case sig == platform.SignalPower:
-					cancel(server.ErrHostGoesDown)
+					cancel(server.ErrHostShutdown)
 				case !stopping:
 					stopping = true
 					cancel(nil)

@@ -78,7 +78,7 @@ func (r *Release) Newest(ctx context.Context, from Source) (Build, error) {
 		}
 	}
 	if b.url == nil {
-		return b, fmt.Errorf("%s does not list %s", shown(index), r.file)
+		return b, fmt.Errorf("%s does not list %s", redactURL(index), r.file)
 	}
 	if b.Checksum == "" {
 		b.Checksum, err = fetchOwnSum(ctx, *b.url)
@@ -133,7 +133,7 @@ func fetchOwnSum(ctx context.Context, file url.URL) (string, error) {
 	if words := strings.Fields(text); len(words) > 0 && isChecksum(words[0]) {
 		return strings.ToLower(words[0]), nil
 	}
-	return "", fmt.Errorf("%s has no checksum", shown(&file))
+	return "", fmt.Errorf("%s has no checksum", redactURL(&file))
 }
 
 func isChecksum(s string) bool {

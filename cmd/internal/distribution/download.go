@@ -109,11 +109,11 @@ func (d *Download) failed(err error) error {
 	if cause := context.Cause(d.ctx); cause != nil {
 		err = cause
 	}
-	return fmt.Errorf("%s: %s", shown(d.url), err.Error())
+	return fmt.Errorf("%s: %s", redactURL(d.url), err.Error())
 }
 
-// shown returns a URL without its password and its query, which may have a signature.
-func shown(u *url.URL) string {
+// redactURL returns a URL without its password and its query, which may have a signature.
+func redactURL(u *url.URL) string {
 	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()
 }
 

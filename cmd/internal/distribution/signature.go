@@ -61,7 +61,7 @@ func (r *Release) trustedKeys(ctx context.Context, from Source, base *url.URL) (
 			return openpgp.EntityList{key}, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: %s does not have the key %s", ErrSignature, shown(at), r.signing.fingerprint)
+	return nil, fmt.Errorf("%w: %s does not have the key %s", ErrSignature, redactURL(at), r.signing.fingerprint)
 }
 
 // dearmor returns the packets in data, which may have any number of blocks of ASCII armor.
@@ -91,7 +91,7 @@ func readKeys(data []byte) (openpgp.EntityList, error) {
 // verify returns an error unless one of the keys has made a detached signature of the file at u.
 func verify(keys openpgp.EntityList, u *url.URL, content, signature io.Reader) error {
 	if _, err := openpgp.CheckDetachedSignature(keys, content, signature, nil); err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrSignature, shown(u), err)
+		return fmt.Errorf("%w: %s: %w", ErrSignature, redactURL(u), err)
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func (r *Release) signedSums(ctx context.Context, keys openpgp.EntityList, u *ur
 	}
 	block, _ := clearsign.Decode([]byte(text))
 	if block == nil {
-		return "", fmt.Errorf("%w: %s has no signature", ErrSignature, shown(u))
+		return "", fmt.Errorf("%w: %s has no signature", ErrSignature, redactURL(u))
 	}
 	return string(block.Plaintext), verify(keys, u, bytes.NewReader(block.Bytes), block.ArmoredSignature.Body)
 }

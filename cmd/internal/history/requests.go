@@ -26,7 +26,7 @@ func (r *Requests) Observe(e *awshttp.Event) {
 		r.api.add(e.Duration)
 	}
 	r.all.Add(1)
-	if e.Status >= 500 && e.Status != 501 || e.Cut {
+	if e.Status >= 500 && e.Status != 501 || e.Truncated {
 		r.serverErrors.Add(1)
 	} else if e.Status >= 400 {
 		r.clientErrors.Add(1)

@@ -65,11 +65,11 @@ type CapacitySampler struct {
 // Collect implements metric.Collector. Only the cluster's coordinator node records samples.
 func (s CapacitySampler) Collect(ctx context.Context, minute time.Time) {
 	if !kv.Coordinates(ctx, s.Store) {
-		s.Metrics.NoteRound("capacity-history", nil)
+		s.Metrics.RecordRound("capacity-history", nil)
 		return
 	}
 	hosts, err := s.Hosts(ctx)
-	s.Metrics.NoteRound("capacity-history", err)
+	s.Metrics.RecordRound("capacity-history", err)
 	var all records.HostUsage
 	for _, h := range hosts {
 		if h.State != records.HostUp || h.Hypervisor == "off" {

@@ -72,7 +72,7 @@ func (e *engine) copyIdentities(ctx context.Context, source IdentitySource) erro
 	}
 	for _, name := range slices.Sorted(maps.Keys(want.Groups)) {
 		put("group", "groups", name, func(have *entity) error {
-			return c.putHolder(ctx, "Group", name, want.Groups[name], have)
+			return c.putUserOrGroup(ctx, "Group", name, want.Groups[name], have)
 		})
 	}
 	for _, u := range want.Users {
@@ -198,8 +198,8 @@ func missing(all, except []string, call ...string) (calls [][]string) {
 	return calls
 }
 
-// putHolder creates a "User" or a "Group", and attaches its policies. Policies attached by the operator are kept.
-func (c *identityCopy) putHolder(ctx context.Context, kind, name string, policies []string, have *entity) error {
+// putUserOrGroup creates a "User" or a "Group", and attaches its policies. Policies attached by the operator are kept.
+func (c *identityCopy) putUserOrGroup(ctx context.Context, kind, name string, policies []string, have *entity) error {
 	if err := c.need("policy", policies...); err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (c *identityCopy) putUser(ctx context.Context, u User, have *entity) error 
 	if u.AccessKey == "" || u.SecretKey == "" {
 		return errors.New("the source has no key for the user")
 	}
-	err := c.putRights(ctx, u, have)
+	err := c.putPermissions(ctx, u, have)
 	switch {
 	case err == nil && c.run.DryRun && have.Path == "": // the user does not exist, so its keys cannot be listed
 		return c.changeKeys(ctx, u, nil)
@@ -238,11 +238,11 @@ func (c *identityCopy) putUser(ctx context.Context, u User, have *entity) error 
 // inlinePrefix is the prefix of the names of the inline policies that a migration manages.
 const inlinePrefix = "migrated-"
 
-func (c *identityCopy) putRights(ctx context.Context, u User, have *entity) error {
+func (c *identityCopy) putPermissions(ctx context.Context, u User, have *entity) error {
 	if err := cmp.Or(c.need("group", u.Groups...), c.need("policy", u.Boundary)); err != nil {
 		return err
 	}
-	if err := c.putHolder(ctx, "User", u.Name, u.Policies, have); err != nil {
+	if err := c.putUserOrGroup(ctx, "User", u.Name, u.Policies, have); err != nil {
 		return err
 	}
 	groups := slices.DeleteFunc(have.Groups, func(name string) bool {

@@ -183,7 +183,7 @@ func (c *bucketCopy) plan(ctx context.Context, keys []Key, to chan<- *task) erro
 			}
 		}
 	}
-	if err := c.lookUp(ctx, slices.Concat(byKey...)); err != nil {
+	if err := c.lookup(ctx, slices.Concat(byKey...)); err != nil {
 		return err
 	}
 	for _, versions := range byKey {
@@ -197,7 +197,7 @@ func (c *bucketCopy) plan(ctx context.Context, keys []Key, to chan<- *task) erro
 	return nil
 }
 
-func (c *bucketCopy) lookUp(ctx context.Context, all []*task) error {
+func (c *bucketCopy) lookup(ctx context.Context, all []*task) error {
 	if !c.existed {
 		return nil
 	}

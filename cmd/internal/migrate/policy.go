@@ -18,9 +18,9 @@ import (
 // callerKey matches the condition keys whose values name accounts, users or networks of a cloud.
 var callerKey = regexp.MustCompile(`^aws:(principal|user|source(account|arn|org|owner|vpc))|^s3:dataaccesspoint`)
 
-// namesStrangers reports whether a statement names foreign principals: neither "*" nor the account's own. In the
+// hasExternalPrincipals reports whether a statement names foreign principals: neither "*" nor the account's own. In the
 // target, a principal name from the source matches nothing, or belongs to another tenant.
-func namesStrangers(s *policy.Statement, account string) bool {
+func hasExternalPrincipals(s *policy.Statement, account string) bool {
 	p := s.Principal
 	return len(p.Canonical)+len(p.Federated)+len(p.Service) > 0 ||
 		slices.ContainsFunc(p.AWS, func(name string) bool {
@@ -45,7 +45,7 @@ func confinePolicy(run *Run, name, account string, document []byte) (_ []byte, p
 	}
 	var confined policy.Document
 	for i, s := range parsed.Statements {
-		if strangers := namesStrangers(&s, account); strangers && s.Effect == policy.Allow {
+		if strangers := hasExternalPrincipals(&s, account); strangers && s.Effect == policy.Allow {
 			run.Skip("setting", name,
 				fmt.Sprintf("statement %d allows principals of the source; add it with their new names", i+1))
 			continue

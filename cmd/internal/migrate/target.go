@@ -92,7 +92,7 @@ func statusOf(err error) int {
 	return s3client.Status(err)
 }
 
-func mayPass(status int) bool {
+func isRetryableStatus(status int) bool {
 	return status >= 500 && status != http.StatusNotImplemented || status == http.StatusTooManyRequests
 }
 
@@ -101,7 +101,7 @@ func callTarget[T any](ctx context.Context, call func() (T, error)) (T, error) {
 	var failing time.Time
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 2*time.Second) {
 		out, err := call()
-		if status := statusOf(err); err == nil || status != 0 && !mayPass(status) {
+		if status := statusOf(err); err == nil || status != 0 && !isRetryableStatus(status) {
 			return out, err
 		}
 		if failing.IsZero() {
@@ -115,7 +115,8 @@ func callTarget[T any](ctx context.Context, call func() (T, error)) (T, error) {
 
 // Transient reports whether a source error is worth retrying.
 func Transient(err error) bool {
-	return errors.Is(err, ErrTransient) || errors.Is(err, s3client.ErrNetwork) || mayPass(s3client.Status(err))
+	return errors.Is(err, ErrTransient) || errors.Is(err, s3client.ErrNetwork) ||
+		isRetryableStatus(s3client.Status(err))
 }
 
 // Retry repeats a call of a source for some seconds while its error is Transient.

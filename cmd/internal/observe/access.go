@@ -23,7 +23,7 @@ func NewAccessLog(log *slog.Logger, mode string) *AccessLog { return &AccessLog{
 func (a *AccessLog) Observe(e *awshttp.Event) {
 	level := slog.LevelInfo
 	switch {
-	case e.Status >= 500 && e.Status != 501 && e.Status != 503, e.Cut:
+	case e.Status >= 500 && e.Status != 501 && e.Status != 503, e.Truncated:
 		level = slog.LevelError
 	case e.Status == 503, failedByServer(e): // a copy or a batch can fail after its status 200
 		level = slog.LevelWarn
@@ -47,7 +47,7 @@ func (a *AccessLog) Observe(e *awshttp.Event) {
 	text("bucket", e.Bucket)
 	text("key", e.Key)
 	text("code", e.Code)
-	if e.Cut {
+	if e.Truncated {
 		attrs = append(attrs, slog.Bool("cut", true))
 	}
 	text("account", e.Account)

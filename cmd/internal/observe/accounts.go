@@ -18,7 +18,7 @@ var (
 		"Calls delayed by their account's limits.", nil, nil)
 	throttledDesc = prometheus.NewDesc("aureole_calls_throttled_total",
 		"Calls that got a throttling error, by the limit that refused them.", []string{"limit"}, nil)
-	turnsDesc = prometheus.NewDesc("aureole_call_turns",
+	slotsDesc = prometheus.NewDesc("aureole_call_turns",
 		"Concurrent calls allowed for each busy account; 0 while accounts do not compete.", nil, nil)
 	policyStepsDesc = prometheus.NewDesc("aureole_costly_policy_steps_total",
 		"Evaluation steps (a few nanoseconds each) that unusually expensive policy decisions charged to request "+
@@ -40,8 +40,8 @@ func (a Accounts) Collect(ch chan<- prometheus.Metric) {
 	send(delayedDesc, prometheus.CounterValue, a.Calls.Delayed.Load())
 	send(throttledDesc, prometheus.CounterValue, a.Calls.RefusedRate.Load(), "rate")
 	send(throttledDesc, prometheus.CounterValue, a.Calls.RefusedConcurrency.Load(), "concurrency")
-	send(throttledDesc, prometheus.CounterValue, a.Calls.RefusedCompetition.Load(), "competition")
-	send(turnsDesc, prometheus.GaugeValue, a.Calls.Turns.Load())
+	send(throttledDesc, prometheus.CounterValue, a.Calls.RefusedContention.Load(), "competition")
+	send(slotsDesc, prometheus.GaugeValue, a.Calls.Slots.Load())
 	send(policyStepsDesc, prometheus.CounterValue, a.PolicySteps())
 	all, largest := a.RecordBytes()
 	send(recordBytesDesc, prometheus.GaugeValue, all)

@@ -144,7 +144,7 @@ func (d *Denials) find(q denialQuery) []byte {
 // DenialNodes gives access to the denials of the other nodes of a cluster.
 type DenialNodes interface {
 	ServeDenials(serve func(ctx context.Context, request []byte) ([]byte, error))
-	AskDenials(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
+	QueryDenials(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
 }
 
 // Connect enables denial lookups between this node and its peers. Call it before Why.
@@ -166,7 +166,7 @@ func (d *Denials) Why(ctx context.Context, account, requestID string) ([]byte, e
 	text, missing := d.find(q), 0
 	if text == nil && d.nodes != nil && requestID != lastDenial {
 		request, _ := json.Marshal(q) // encoding strings cannot fail
-		missing = d.nodes.AskDenials(ctx, request, func(response []byte) error {
+		missing = d.nodes.QueryDenials(ctx, request, func(response []byte) error {
 			if len(response) > 0 {
 				text = slices.Clone(response)
 			}

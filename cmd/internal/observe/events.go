@@ -31,8 +31,8 @@ type events struct {
 
 	// A two-generation cache of the last states of recently written instances, by row key. For an instance in neither
 	// map, only changes at or after horizon are logged.
-	young, old map[string]instanceState
-	horizon    int64
+	recent, old map[string]instanceState
+	horizon     int64
 }
 
 type instanceState struct {
@@ -43,21 +43,21 @@ type instanceState struct {
 // maxRemembered is how many instances and snapshots list reads, and how many fit into each map of events.
 const maxRemembered = 32 << 10
 
-// isNews remembers the state of an instance, and reports whether that has yet to be logged.
-func (e *events) isNews(row []byte, now instanceState) bool {
-	before, known := e.young[string(row)]
+// shouldLog remembers the state of an instance, and reports whether that has yet to be logged.
+func (e *events) shouldLog(row []byte, now instanceState) bool {
+	before, known := e.recent[string(row)]
 	if !known {
 		before, known = e.old[string(row)]
 	}
 	news := known && before.state != now.state || !known && now.changed >= max(e.since, e.horizon)
-	if e.young == nil || len(e.young) >= maxRemembered {
+	if e.recent == nil || len(e.recent) >= maxRemembered {
 		for _, forgotten := range e.old {
 			e.horizon = max(e.horizon, forgotten.changed+1)
 		}
 		e.horizon = min(e.horizon, records.Millis(time.Now())) // the clock of a host may be wrong
-		e.young, e.old = map[string]instanceState{}, e.young
+		e.recent, e.old = map[string]instanceState{}, e.recent
 	}
-	e.young[string(row)] = now
+	e.recent[string(row)] = now
 	return news
 }
 
@@ -125,7 +125,7 @@ func (e *events) put(row, value []byte, mayBeOld bool) {
 	}
 	switch {
 	case bytes.HasPrefix(row, []byte(records.InstancePrefix)):
-		if p, err := records.ProgressOf(value); err != nil || !e.isNews(row, instanceState{p.State, p.Changed}) {
+		if p, err := records.ProgressOf(value); err != nil || !e.shouldLog(row, instanceState{p.State, p.Changed}) {
 			return
 		}
 		var i records.Instance
@@ -175,6 +175,6 @@ func (e *events) deleted(row string) {
 		e.log.Info("snapshot deleted", "snapshot", id)
 	}
 	delete(e.states, row)
-	delete(e.young, row)
+	delete(e.recent, row)
 	delete(e.old, row)
 }

@@ -105,7 +105,7 @@ func TestAccessLogModes(t *testing.T) {
 		e := event(tc.status, "X")
 		e.Err = errors.New("disk on fire")
 		if tc.status == truncatedResponse {
-			e.Status, e.Cut = 200, true
+			e.Status, e.Truncated = 200, true
 		}
 		observe.NewAccessLog(log, tc.mode).Observe(e)
 		line := out.String()

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// remembered is how long a failed or stalled request is reported as a symptom. Later successes do not clear it,
+	// symptomTTL is how long a failed or stalled request is reported as a symptom. Later successes do not clear it,
 	// because the fault may affect only some objects or sizes.
-	remembered = 45 * time.Second
+	symptomTTL = 45 * time.Second
 	// maxOperations is how many operations a symptom names.
 	maxOperations = 5
 )
@@ -31,7 +31,7 @@ type Symptoms struct {
 	Gate atomic.Pointer[controller.Gate] // nil until the node runs background work of tenants
 
 	Stalls   func() httpd.Stalls
-	Troubles func() []controller.Trouble
+	Troubles func() []controller.FailingWork
 
 	mu     sync.Mutex
 	failed map[health.Cause]*failures
@@ -73,7 +73,7 @@ func (s *Symptoms) Observe(e *awshttp.Event) {
 		s.failed = map[health.Cause]*failures{}
 	}
 	f := s.failed[cause]
-	if f == nil || now.Sub(f.last) > remembered {
+	if f == nil || now.Sub(f.last) > symptomTTL {
 		f = &failures{first: now}
 		s.failed[cause] = f
 	}
@@ -86,7 +86,7 @@ func (s *Symptoms) Observe(e *awshttp.Event) {
 // List returns the current symptoms. It does no I/O.
 func (s *Symptoms) List() []health.Symptom {
 	all := s.failures()
-	if st := s.Stalls(); st.Count > 0 || !st.Ended.IsZero() && time.Since(st.Ended) <= remembered {
+	if st := s.Stalls(); st.Count > 0 || !st.Ended.IsZero() && time.Since(st.Ended) <= symptomTTL {
 		all = append(all, health.Symptom{Sign: health.RequestsHang, Count: st.Count, Age: st.Longest})
 	}
 	for _, t := range s.Troubles() {
@@ -126,7 +126,7 @@ func (s *Symptoms) failures() (all []health.Symptom) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, cause := range slices.Sorted(maps.Keys(s.failed)) {
-		if f := s.failed[cause]; time.Since(f.last) <= remembered {
+		if f := s.failed[cause]; time.Since(f.last) <= symptomTTL {
 			all = append(all, health.Symptom{
 				Sign: health.RequestsFail, Subject: strings.Join(f.operations, ", "), Count: f.count,
 				Age: time.Since(f.first), Cause: cause, Request: f.request,

@@ -28,7 +28,7 @@ func TestOnlyTheServersFailuresAreSymptoms(t *testing.T) {
 	}{
 		{event{Status: 503, Code: "ServiceUnavailable", Err: full}, "no space"},
 		{event{Status: 500, Code: "InsufficientInstanceCapacity", Err: full}, "no space"},
-		{event{Status: 200, Code: "InternalError", Cut: true, Err: broken}, "a disk fails"},
+		{event{Status: 200, Code: "InternalError", Truncated: true, Err: broken}, "a disk fails"},
 		{event{Status: 200, PartErr: broken}, "a disk fails"},
 		{event{Status: 500, Code: "InternalFailure"}, "s3:PutObject"},
 		{event{Status: 200, Err: syscall.EPIPE}, ""},

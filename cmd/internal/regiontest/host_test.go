@@ -186,6 +186,6 @@ func (*kernel) Sweep(context.Context) ([]netfw.Leftover, error) { return nil, ni
 func (*kernel) Close() error                                    { return nil }
 
 // A load balancer gets its interfaces, but no proxy.
-func (*kernel) InBalancer(string, string, func() error) error      { return netfw.ErrUnsupported }
-func (*kernel) KillProxies(string, string) error                   { return nil }
-func (*kernel) Balanced(string) (map[string]netfw.Balanced, error) { return nil, nil }
+func (*kernel) InBalancer(string, string, func() error) error                        { return netfw.ErrUnsupported }
+func (*kernel) KillProxies(string, string) error                                     { return nil }
+func (*kernel) LoadBalancerStats(string) (map[string]netfw.LoadBalancerStats, error) { return nil, nil }

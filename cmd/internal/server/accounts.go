@@ -72,13 +72,13 @@ func (s *Server) interfacesOf(ctx context.Context, account string) (ids []string
 	return ids, err
 }
 
-// followClosures keeps the set of closed accounts in memory. A node with only part of the metadata (see hasShare) skips
-// this, because it neither authorizes requests nor runs tenants' background work.
-func (s *Server) followClosures(ctx context.Context) (err error) {
+// watchClosedAccounts keeps the set of closed accounts in memory. A node with only part of the metadata (see hasShare)
+// skips this, because it neither authorizes requests nor runs tenants' background work.
+func (s *Server) watchClosedAccounts(ctx context.Context) (err error) {
 	if s.hasShare() {
 		return nil
 	}
-	if s.accounts.closed, err = closure.Follow(ctx, s.store, s.log.With("part", "closure")); err != nil {
+	if s.accounts.closed, err = closure.Watch(ctx, s.store, s.log.With("part", "closure")); err != nil {
 		return err
 	}
 	s.onClose("closed accounts", func() error { s.accounts.closed.Close(); return nil })

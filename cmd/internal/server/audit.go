@@ -17,7 +17,7 @@ import (
 func (s *Server) openAudit(ctx context.Context) (err error) {
 	c := audit.TrailConfig{
 		Disks: s.dir, Dir: "audit", Size: s.cfg.AuditSize, Interval: s.cfg.AuditInterval,
-		Disk: diskspace.Disk{Dir: s.dir.Path()}, Cluster: s.node, Delivered: s.cluster.NoteAuditDelivery,
+		Disk: diskspace.Disk{Dir: s.dir.Path()}, Cluster: s.node, Delivered: s.cluster.RecordAuditDelivery,
 		Logger: s.log.With("part", "audit"), Controllers: &s.controllers,
 	}
 	_, root := s.identity.iam.Root()

@@ -27,7 +27,7 @@ func (s *Server) announceBarrier() error {
 	if !s.RunsVMs() {
 		return nil
 	}
-	changed, err := s.dir.NoteGuestsOutside()
+	changed, err := s.dir.RecordGuestIsolation()
 	if changed {
 		s.log.Warn("changed in this version: instances cannot open connections to private networks or to nodes; "+
 			"allow each range that they need with --guest-reach",
@@ -36,8 +36,8 @@ func (s *Server) announceBarrier() error {
 	return err
 }
 
-// followNodes keeps the addresses of the cluster's nodes up to date, for the barrier.
-func (s *Server) followNodes(ctx context.Context) error {
+// watchNodes keeps the addresses of the cluster's nodes up to date, for the barrier.
+func (s *Server) watchNodes(ctx context.Context) error {
 	resolved := map[string][]netip.Addr{} // a name keeps its addresses while the resolver fails
 	read := func(ctx context.Context) error {
 		p := s.node.Peer()

@@ -85,8 +85,9 @@ func (s *Server) openCompute(ctx context.Context) error {
 		return fmt.Errorf("clean up images interrupted by a crash: %w", err)
 	}
 	images, err := systembucket.Open(ctx, systembucket.Config{
-		Buckets: s.s3.objects.Buckets, Objects: s.s3.objects, Uploads: s.s3.objects.Uploads, Alone: s.store.Alone(),
-		NoIndex: s.index.Status().Failure != "", ComputeOnly: s.node.ComputeOnly(), Now: s.store.Time(),
+		Buckets: s.s3.objects.Buckets, Objects: s.s3.objects, Uploads: s.s3.objects.Uploads,
+		Standalone: s.store.Standalone(),
+		NoIndex:    s.index.Status().Failure != "", ComputeOnly: s.node.ComputeOnly(), Now: s.store.Time(),
 	})
 	if err != nil {
 		return err

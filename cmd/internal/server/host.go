@@ -102,9 +102,9 @@ func (s *Server) openCgroups() {
 	}
 	s.background("empty cgroups", func(ctx context.Context) {
 		for controller.Sleep(ctx, 10*time.Second) {
-			s.host.cgroups.Tidy()
+			s.host.cgroups.RemoveEmpty()
 		}
-		s.host.cgroups.Tidy()
+		s.host.cgroups.RemoveEmpty()
 	})
 }
 
@@ -120,7 +120,7 @@ func (s *Server) shutDownGuests(cause error, force <-chan struct{}) error {
 		case <-ctx.Done():
 		}
 	}()
-	if errors.Is(cause, ErrHostGoesDown) || s.RunsVMs() && supervisor.GoingDown(ctx) {
+	if errors.Is(cause, ErrHostShutdown) || s.RunsVMs() && supervisor.ShuttingDown(ctx) {
 		return s.host.supervisor.ShutDownGuests(ctx)
 	}
 	return nil
@@ -172,7 +172,7 @@ func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ superviso
 	}
 	switch s.cfg.Hypervisor {
 	case "libvirt":
-		c.Call, c.GoingDown, c.GroupProxy = s.host.calls.Open, supervisor.GoingDown, s.host.cgroups.Add
+		c.Call, c.ShuttingDown, c.GroupProxy = s.host.calls.Open, supervisor.ShuttingDown, s.host.cgroups.Add
 		var key *ecdh.PrivateKey
 		if s.cfg.EncryptOverlay {
 			if key, err = s.host.keys.Tunnel(); err != nil {

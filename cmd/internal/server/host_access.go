@@ -30,7 +30,7 @@ func (s *Server) newHostGuard(store *membership.Store, router *share.Router) rem
 		Store: store, Replica: store.Store, Router: router, MaxLease: max(s.cfg.HostLease, leastMaxLease),
 		Logger: s.log.With("part", "cluster"),
 	})
-	router.OnLeave(g.NoteLeft)
+	router.OnLeave(g.RecordUnsubscribed)
 	s.host.guard.Store(g)
 	return g
 }
@@ -60,7 +60,7 @@ func (s *Server) serveHosts(ctx context.Context) error {
 		Compute: s.ec2.compute, Files: s.ec2.images, Shares: func() hostapi.Shares { return s.host.guard.Load() },
 	})
 	s.node.OnConnect(func(p *membership.Node) { api.Serve(p.Node) })
-	if s.store.Alone() {
+	if s.store.Standalone() {
 		return nil
 	}
 	// In earlier builds, compute-only hosts held blob leases. Revoke them, because a stale lease would block garbage
@@ -110,10 +110,10 @@ func (s *Server) useHostAPI(c *agent.Config) {
 	c.Images, c.Objects = hostapi.Images{Service: s.ec2.compute.Images, Client: client}, client
 }
 
-// believesAddress implements cluster.Clients.Believes. It reports whether to trust the client address that a host
-// forwards. A host is trusted for the public addresses of its guests' VPCs, and for other clients only if it is a
-// trusted proxy.
-func (s *Server) believesAddress(ctx context.Context, node peer.Caller, guest *iam.VPCClient) bool {
+// trustsForwardedAddress implements cluster.Clients.TrustsAddress. It reports whether to trust the client address that
+// a host forwards. A host is trusted for the public addresses of its guests' VPCs, and for other clients only if it is
+// a trusted proxy.
+func (s *Server) trustsForwardedAddress(ctx context.Context, node peer.Caller, guest *iam.VPCClient) bool {
 	if guest == nil {
 		return slices.ContainsFunc(prefixes(s.cfg.TrustedProxies), func(p netip.Prefix) bool {
 			return p.Contains(node.Address)

@@ -171,7 +171,7 @@ func (h *hostile) readRows() {
 
 	const methodStore, opEvents = 12, 6
 	_, node := h.host.Cluster()
-	events := testutil.MustGet(node.Peer().CallStoring(ctx, methodStore,
+	events := testutil.MustGet(node.Peer().CallStorageNode(ctx, methodStore,
 		peer.Message{}.Uint(opEvents, uint64(kv.Control), uint64(all.Index()-1), 1000).Bool(false)))(h)
 	h.wantRefusal("all events", errors.New(string(events)))
 }

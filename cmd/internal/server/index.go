@@ -31,7 +31,7 @@ func (s *Server) openIndex(ctx context.Context) (err error) {
 		return err
 	}
 	s.onClose("index", s.index.Close)
-	if c.Connect != nil && !s.dir.Started() && s.store.Alone() {
+	if c.Connect != nil && !s.dir.Started() && s.store.Standalone() {
 		if err := s.index.Move(ctx); err != nil {
 			return fmt.Errorf("index-store: %w", err)
 		}

@@ -134,7 +134,7 @@ func (s *Server) openFront(context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	s.background("requests with revoked credentials", s.front.api.CutRevoked)
+	s.background("requests with revoked credentials", s.front.api.DisconnectRevoked)
 	if s.listeners.website != nil {
 		s.front.website, err = httpd.New(httpd.Config{
 			Handler: router.WhenCaughtUp(s.front.s3.WebsiteHandler()), Broken: s.front.s3.Broken,

@@ -10,9 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// followMachines periodically excludes the IP addresses of this node, its routers and all hosts from allocation to
+// watchHostAddresses periodically excludes the IP addresses of this node, its routers and all hosts from allocation to
 // tenants.
-func (s *Server) followMachines(ctx context.Context) error {
+func (s *Server) watchHostAddresses(ctx context.Context) error {
 	if s.hasShare() {
 		return nil
 	}

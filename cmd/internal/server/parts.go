@@ -131,7 +131,7 @@ type hostParts struct {
 	calls         cluster.HostCalls
 	guard         atomic.Pointer[hostaccess.Guard] // nil until the node has the metadata store of a cluster
 	endpoint      guestEndpoint
-	nodeAddresses atomic.Pointer[[]netip.Addr] // see followNodes
+	nodeAddresses atomic.Pointer[[]netip.Addr] // see watchNodes
 }
 
 // listeners holds the sockets and their TLS configuration. All sockets but api are nil unless configured.

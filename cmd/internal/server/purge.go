@@ -37,7 +37,7 @@ func (f Footprint) Purge(ctx context.Context) error {
 		_ = os.Remove(filepath.Join("/var/log/libvirt/qemu", name+".log"))
 	}
 	groups, _ := cgroup.Open(f.Owner) // nil if cgroups are unavailable
-	defer groups.Tidy()
+	defer groups.RemoveEmpty()
 	if err = netfw.Purge(ctx, f.HostPrefix, f.Owner); errors.Is(err, netfw.ErrForeign) {
 		return nil // another server owns the prefix now, and will clean up
 	}

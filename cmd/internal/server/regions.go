@@ -11,8 +11,8 @@ import (
 // regionConnections limits the connections of the listener for the paired region. One address can have half of them.
 const regionConnections = 2048
 
-// followPair keeps the region pairing state in memory, because IAM needs it for authorization.
-func (s *Server) followPair(ctx context.Context) (err error) {
+// watchRegionPair keeps the region pairing state in memory, because IAM needs it for authorization.
+func (s *Server) watchRegionPair(ctx context.Context) (err error) {
 	if s.node.ComputeOnly() {
 		return nil
 	}

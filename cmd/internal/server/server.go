@@ -43,9 +43,9 @@ import (
 // ErrForced means that a second signal ended the shutdown early, and connections with running requests were closed.
 var ErrForced = errors.New("shutdown was forced; in-flight requests were aborted")
 
-// ErrHostGoesDown, as the cancellation cause of Run's context, makes the server shut its guests down before it stops.
+// ErrHostShutdown, as the cancellation cause of Run's context, makes the server shut its guests down before it stops.
 // The server does that by itself when systemd shuts the machine down.
-var ErrHostGoesDown = errors.New("the host is shutting down")
+var ErrHostShutdown = errors.New("the host is shutting down")
 
 // Server is a running server. Its parts are grouped by subject. The groups depend on each other, so they are not opened
 // one by one: the steps in [Server.open] define the order, and a field is nil until its step has run.
@@ -114,7 +114,7 @@ func Open(ctx context.Context, cfg config.Config, log *slog.Logger, simulate ...
 			return s, nil
 		}
 		if errors.Is(err, kv.ErrOlderVersion) {
-			err = errors.Join(err, s.dir.LeaveToOlderProgram())
+			err = errors.Join(err, s.dir.Downgrade())
 		}
 		noMajority := s.node != nil && s.node.Peer() != nil &&
 			(errors.Is(err, kv.ErrUnavailable) || errors.Is(err, kv.ErrUnknownOutcome))
@@ -139,12 +139,12 @@ func (s *Server) open(ctx context.Context) error {
 	defer s.refuseClients(ctx)() // not earlier: a new node gets its certificate authority from the cluster
 	if err := runSteps(ctx,
 		s.openStore, s.resumeNode, s.certifyHost, s.openGuestEndpoint, s.guardClock, s.openIndex,
-		s.openQuotas, s.openMeters, s.followClosures, s.openGate, s.followPair, s.openIAM, s.openRegions,
+		s.openQuotas, s.openMeters, s.watchClosedAccounts, s.openGate, s.watchRegionPair, s.openIAM, s.openRegions,
 		s.openKeys, s.openTargets, s.openSeries, s.openMessages, s.openDevices, s.openObjects, s.openRepair,
 		s.openLogGroups, s.openNetwork, s.openZones, s.startSecretSweeper,
-		s.openCompute, s.openCluster, s.followNodes, s.startHost, s.openAudit, s.limitAccounts,
+		s.openCompute, s.openCluster, s.watchNodes, s.startHost, s.openAudit, s.limitAccounts,
 		s.openBackups, s.openUsage, s.openFront, s.serveRegions,
-		s.openDNS, s.followMachines, s.activateNode, s.addSimulatedImage,
+		s.openDNS, s.watchHostAddresses, s.activateNode, s.addSimulatedImage,
 	); err != nil {
 		return err
 	}
@@ -214,7 +214,7 @@ func (s *Server) serveAll() error {
 	serve := func(name string, h *httpd.Server, ln net.Listener) {
 		ended <- s.node.ServeClients(h, cluster.Clients{
 			Name: name, Listener: ln, TLS: s.listeners.tls, Limit: s.front.clients.Listener,
-			Refusal: s.front.s3.Unreachable(), RunsGuest: s.runsGuest, Believes: s.believesAddress,
+			Refusal: s.front.s3.Unreachable(), RunsGuest: s.runsGuest, TrustsAddress: s.trustsForwardedAddress,
 		})
 	}
 	go serve("api", s.front.api, s.listeners.api)

@@ -17,14 +17,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// ordinaryStart is how long connections wait in the listen backlog during startup before they get a 503.
-const ordinaryStart = 2 * time.Second
+// startupGrace is how long connections wait in the listen backlog during startup before they get a 503.
+const startupGrace = 2 * time.Second
 
 // startingPause is both the delay before that 503 and the retry delay that it asks for. Together they stretch an SDK's
 // three attempts over a 20 s startup.
 const startingPause = 5 * time.Second
 
-// refuseClients responds to all requests with 503 once startup has taken longer than ordinaryStart, because a node may
+// refuseClients responds to all requests with 503 once startup has taken longer than startupGrace, because a node may
 // wait for a quorum indefinitely. After stop has returned, new connections wait in the backlog again.
 func (s *Server) refuseClients(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -36,7 +36,7 @@ func (s *Server) refuseClients(ctx context.Context) (stop func()) {
 	refuser.SetKeepAlivesEnabled(false)
 	var serving sync.WaitGroup
 	serve := func(tcp deadlineListener) {
-		if !peer.Sleep(ctx, ordinaryStart) {
+		if !peer.Sleep(ctx, startupGrace) {
 			return
 		}
 		l := s.front.clients.Listener(borrowedListener{tcp})
@@ -95,7 +95,7 @@ func respondStarting(w http.ResponseWriter, r *http.Request) {
 	if signed && !peer.Sleep(r.Context(), startingPause) {
 		pause = 100 * time.Millisecond // startup has finished
 	}
-	httpd.AskToWait(pause, w.Header().Set)
+	httpd.SetRetryAfter(pause, w.Header().Set)
 	w.WriteHeader(http.StatusServiceUnavailable)
 	_, _ = io.WriteString(w, body)
 }

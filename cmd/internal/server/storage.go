@@ -165,7 +165,7 @@ func (s *Server) openRepair(ctx context.Context) (err error) {
 	c.AuditRate, c.ReplicateRate = s.cfg.ScrubRate, s.cfg.RepairRate
 	c.AuditInterval, c.OrphanInterval = s.cfg.ScrubInterval, s.cfg.ScrubInterval/2
 	c.Logger, c.Observer = s.log.With("part", "repair"), &s.controllers
-	c.Node, c.Doubt = s.dir.ID(), s.doubt
+	c.Node, c.CheckOrphanRemoval = s.dir.ID(), s.checkOrphanRemoval
 	var owners repair.Liveness = s.s3.objects.Collector
 	if s.dir.KeepOrphans() {
 		owners = nil // without owners no blob is removed: the records that refer to them may be lost
@@ -185,13 +185,13 @@ func (s *Server) openRepair(ctx context.Context) (err error) {
 	return nil
 }
 
-// doubt returns an error if it is currently unsafe to delete unreferenced blobs as orphans: the object index has
-// failed, or the clock is untrusted.
-func (s *Server) doubt() error {
+// checkOrphanRemoval returns an error if it is currently unsafe to delete unreferenced blobs as orphans: the object
+// index has failed, or the clock is untrusted.
+func (s *Server) checkOrphanRemoval() error {
 	if failure := s.index.Status().Failure; failure != "" {
 		return errors.New(failure)
 	}
-	if doubt := s.store.Time().Doubt; doubt != nil {
+	if doubt := s.store.Time().Untrusted; doubt != nil {
 		return fmt.Errorf("the clock %w", doubt)
 	}
 	return nil

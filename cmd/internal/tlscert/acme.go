@@ -108,7 +108,7 @@ func (a *ACME) Run(ctx context.Context, metrics *controller.Metrics) {
 			return
 		}
 		err := errors.Join(failures...)
-		metrics.NoteRound("certificates", err)
+		metrics.RecordRound("certificates", err)
 		if err != nil {
 			a.cfg.Logger.Error("cannot obtain a certificate: can the ACME server reach this server at port 443?",
 				"directory", a.cfg.Directory, "err", err, "again_in", wait)

@@ -18,8 +18,8 @@ import (
 )
 
 // A certificate for another node is renewed after issuedRenewal, and so outlasts the removal of that node by at most
-// issuedLife.
-const issuedLife, issuedRenewal = 30 * 24 * time.Hour, 24 * time.Hour
+// issuedValidity.
+const issuedValidity, issuedRenewal = 30 * 24 * time.Hour, 24 * time.Hour
 
 // Issue signs another node's public key with the CA in dir. It returns the new certificate and the CA's certificate in
 // DER, or nil for both if dir has no CA.
@@ -34,7 +34,8 @@ func Issue(
 	}
 	key, err := x509.ParsePKIXPublicKey(publicKey)
 	if err == nil {
-		leaf, err = x509.CreateCertificate(rand.Reader, serverTemplate(names, time.Now(), issuedLife), ca, key, caKey)
+		leaf, err = x509.CreateCertificate(rand.Reader, serverTemplate(names, time.Now(), issuedValidity), ca, key,
+			caKey)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("tls: certificate: %w", err)
@@ -54,7 +55,7 @@ func Issued(
 		certFile: filepath.Join(dir, "cert.pem"), keyFile: filepath.Join(dir, "key.pem"), secrets: secrets, log: log,
 	}
 	// Do not load the files before start: an older release may have written them.
-	s.mu.checked = time.Now().Add(issuedLife)
+	s.mu.checked = time.Now().Add(issuedValidity)
 	return s, func(issue Issuer) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()

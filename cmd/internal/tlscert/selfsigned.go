@@ -23,9 +23,9 @@ import (
 
 // Lifetimes of the certificates. Clients refuse server certificates that are valid for more than 398 days.
 const (
-	caLife      = 10 * 365 * 24 * time.Hour
-	certLife    = 397 * 24 * time.Hour
-	renewBefore = 30 * 24 * time.Hour
+	caValidity   = 10 * 365 * 24 * time.Hour
+	certValidity = 397 * 24 * time.Hour
+	renewBefore  = 30 * 24 * time.Hour
 )
 
 // CAFile returns the file with the certificate that clients must trust. dir is the directory of SelfSigned.
@@ -55,7 +55,7 @@ func SelfSigned(secrets datadir.Secrets, dir string, names []string, log *slog.L
 // ensure creates the authority and the certificate if they are missing, expire soon, or have other names.
 func ensure(secrets datadir.Secrets, dir, certFile, keyFile string, names []string, now time.Time) error {
 	ca, caKey, err := loadPair(secrets, CAFile(dir), filepath.Join(dir, "ca.key"))
-	if err == nil && now.After(ca.NotAfter.Add(-certLife)) {
+	if err == nil && now.After(ca.NotAfter.Add(-certValidity)) {
 		err = fs.ErrNotExist // the authority expires before a new certificate would, so create a new authority
 	}
 	if errors.Is(err, fs.ErrNotExist) {
@@ -76,7 +76,7 @@ func ensure(secrets datadir.Secrets, dir, certFile, keyFile string, names []stri
 	if err != nil {
 		return err
 	}
-	der, err := x509.CreateCertificate(rand.Reader, serverTemplate(names, now, certLife), ca, &key.PublicKey, caKey)
+	der, err := x509.CreateCertificate(rand.Reader, serverTemplate(names, now, certValidity), ca, &key.PublicKey, caKey)
 	if err != nil {
 		return fmt.Errorf("tls: certificate: %w", err)
 	}
@@ -102,7 +102,7 @@ func makeCA(secrets datadir.Secrets, dir string, now time.Time) (*x509.Certifica
 	if err != nil {
 		return nil, nil, err
 	}
-	tmpl := template("aureole local authority", now, caLife)
+	tmpl := template("aureole local authority", now, caValidity)
 	tmpl.IsCA, tmpl.BasicConstraintsValid, tmpl.MaxPathLenZero = true, true, true
 	tmpl.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, &key.PublicKey, key)

@@ -108,7 +108,7 @@ func TestSelfSignedIsKeptRenewedAndReissued(t *testing.T) {
 		t.Error("a restart made a new certificate")
 	}
 	// A server that runs for a year renews without a restart.
-	due := time.Now().Add(certLife - renewBefore + time.Hour)
+	due := time.Now().Add(certValidity - renewBefore + time.Hour)
 	renewed := reloaded(src, due).Leaf
 	if renewed.SerialNumber.String() == first || renewed.NotAfter.Before(due.Add(renewBefore)) {
 		t.Error("the certificate was not renewed before its end")

@@ -53,7 +53,7 @@ func recordOf(e *awshttp.Event) (r Record, size int) {
 	if e.Principal != nil {
 		r.Principal = keep(e.Principal.ARN)
 		// CloudFormation may have built the name from a secret.
-		if secrets, ok := e.Principal.Facts.(awshttp.Redactor); ok {
+		if secrets, ok := e.Principal.ContextKeys.(awshttp.Redactor); ok {
 			bucket, key = secrets.Redact(bucket), secrets.Redact(key)
 		}
 	}
@@ -80,21 +80,21 @@ func (r *Record) redact() {
 // Text returns the record as one line of printable characters.
 func (r *Record) Text() string {
 	line := fmt.Sprintf("%s %3d %8.1fms %s", r.Time.Local().Format("15:04:05.000"), r.Status,
-		r.Duration.Seconds()*1000, word(r.Service+":"+r.Action))
+		r.Duration.Seconds()*1000, quoteIfNeeded(r.Service+":"+r.Action))
 	for _, field := range [][2]string{
 		{"code", r.Code}, {"bucket", r.Bucket}, {"key", r.Key}, {"in", fmt.Sprint(r.BytesIn)},
 		{"out", fmt.Sprint(r.BytesOut)}, {"by", r.Principal}, {"claimed", r.Claimed}, {"from", r.Remote},
 		{"node", r.Node}, {"id", r.RequestID},
 	} {
 		if field[1] != "" {
-			line += " " + field[0] + "=" + word(field[1])
+			line += " " + field[0] + "=" + quoteIfNeeded(field[1])
 		}
 	}
 	return line
 }
 
-// word quotes a text that has a space, a quote or a character that cannot be printed.
-func word(s string) string {
+// quoteIfNeeded quotes a text that has a space, a quote or a character that cannot be printed.
+func quoteIfNeeded(s string) string {
 	if quoted := strconv.Quote(s); len(quoted) != len(s)+2 || strings.Contains(s, " ") {
 		return quoted
 	}

@@ -33,7 +33,7 @@ const (
 type Nodes interface {
 	Name() string
 	ServeTraces(serve func(ctx context.Context, request []byte) ([]byte, error))
-	AskTraces(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
+	QueryTraces(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
 }
 
 // Query is one poll by a trace reader.
@@ -152,7 +152,7 @@ func (t *Tracer) Poll(ctx context.Context, q Query) (Page, error) {
 		return all, err
 	}
 	request, _ := json.Marshal(q) // strings and numbers cannot fail
-	all.Missing = t.nodes.AskTraces(ctx, request, func(response []byte) error {
+	all.Missing = t.nodes.QueryTraces(ctx, request, func(response []byte) error {
 		var p Page
 		err := json.Unmarshal(response, &p)
 		all.Records, all.Began = append(all.Records, p.Records...), append(all.Began, p.Began...)

@@ -17,9 +17,9 @@ import (
 
 type alone struct{}
 
-func (alone) Name() string                                              { return "" }
-func (alone) ServeTraces(func(context.Context, []byte) ([]byte, error)) {}
-func (alone) AskTraces(context.Context, []byte, func([]byte) error) int { return 0 }
+func (alone) Name() string                                                { return "" }
+func (alone) ServeTraces(func(context.Context, []byte) ([]byte, error))   {}
+func (alone) QueryTraces(context.Context, []byte, func([]byte) error) int { return 0 }
 
 // follow returns a Tracer with one reader, and that reader's poll.
 func follow(t *testing.T, filter string) (*Tracer, func() Page) {

@@ -28,9 +28,9 @@ type Dialect struct {
 	// makes it public. Source: rgw_op.cc, RGWGetBucketPolicyStatus::execute.
 	PolicyStatusOfACL bool
 
-	// OddExpiresDenied applies to an X-Amz-Expires that is not a number from 1 to 604800. Amazon returns 400
+	// InvalidExpiresDenied applies to an X-Amz-Expires that is not a number from 1 to 604800. Amazon returns 400
 	// AuthorizationQueryParametersError, Ceph 403 AccessDenied. Source: rgw_auth_s3.cc, parse_v4_query_string.
-	OddExpiresDenied bool
+	InvalidExpiresDenied bool
 
 	// GrantsByGrantee applies to the order of grants in a returned ACL. Amazon keeps the order in which they were set.
 	// Ceph sorts them by grantee ID; groups have no ID and come first. Source: rgw_acl.cc,
@@ -63,10 +63,10 @@ type Dialect struct {
 	// send_response.
 	EmptyTokenStarts bool
 
-	// StartAfterBesideToken applies to ListObjectsV2 with both start-after and continuation-token. Amazon returns
+	// StartAfterWithToken applies to ListObjectsV2 with both start-after and continuation-token. Amazon returns
 	// StartAfter only if there is no token, Ceph always. Source: rgw_rest_s3.cc,
 	// RGWListBucket_ObjStore_S3v2::send_response.
-	StartAfterBesideToken bool
+	StartAfterWithToken bool
 
 	// ListPrefixPlain applies to the Prefix of ListObjects and ListObjectsV2 with encoding-type=url. Amazon encodes the
 	// prefix, Ceph does not. Source: rgw_rest_s3.cc, RGWListBucket_ObjStore_S3::send_common_response.
@@ -92,12 +92,12 @@ type Dialect struct {
 	// MalformedPolicy, Ceph does not check. Source: rgw_iam_policy.cc, ParseState::do_string.
 	RepeatedSids bool
 
-	// PolicyNamesUnfit applies to bucket policies with unknown condition keys, invalid services or canonical IDs,
+	// PolicyNamesUnchecked applies to bucket policies with unknown condition keys, invalid services or canonical IDs,
 	// object actions on a bucket or the reverse, or conditions that an action does not support. Amazon returns 400
 	// MalformedPolicy. Ceph accepts these, and they have no effect; like Amazon, it refuses unknown actions. Source:
 	// rgw_iam_policy.cc, ParseState::do_string ("is not a valid action"); for services ceph/s3-tests,
 	// test_put_bucket_logging_permissions.
-	PolicyNamesUnfit bool
+	PolicyNamesUnchecked bool
 
 	// RetentionPeriodNamed applies to a default retention period that is zero, negative or too long. Amazon returns 400
 	// InvalidArgument, Ceph 400 InvalidRetentionPeriod. Source: rgw_op.cc, RGWPutBucketObjectLock::execute.
@@ -223,23 +223,23 @@ func Amazon() Dialect { return Dialect{} }
 // Ceph is the dialect of Ceph's RADOS Gateway.
 func Ceph() Dialect {
 	return Dialect{
-		RecreateComparesACL:   true,
-		PolicyStatusOfACL:     true,
-		OddExpiresDenied:      true,
-		GrantsByGrantee:       true,
-		GrantsByEmail:         true,
-		WriteGrantReplaces:    true,
-		ExpectedOwnerAnyID:    true,
-		ExcessTagsInvalid:     true,
-		EmptyTokenStarts:      true,
-		StartAfterBesideToken: true,
-		ListPrefixPlain:       true,
+		RecreateComparesACL:  true,
+		PolicyStatusOfACL:    true,
+		InvalidExpiresDenied: true,
+		GrantsByGrantee:      true,
+		GrantsByEmail:        true,
+		WriteGrantReplaces:   true,
+		ExpectedOwnerAnyID:   true,
+		ExcessTagsInvalid:    true,
+		EmptyTokenStarts:     true,
+		StartAfterWithToken:  true,
+		ListPrefixPlain:      true,
 
 		NoTenantNamed:             true,
 		TenantPrincipals:          true,
 		StatementsWithoutResource: true,
 		RepeatedSids:              true,
-		PolicyNamesUnfit:          true,
+		PolicyNamesUnchecked:      true,
 		RetentionPeriodNamed:      true,
 
 		LoggingTargetAbsent:  true,

@@ -29,8 +29,8 @@ type Config[Key comparable] struct {
 	// Workers is how many keys are reconciled at a time. The default is 1. See also [Idle] and [AcquireSlow].
 	Workers int
 	// Account returns the account that a key's work is for, or "" if there is none. Set it wherever tenants cause the
-	// work: accounts then share the workers as [Turns] describes, with [SpareSlots] extra workers. Account must be
-	// quick. An error counts as a failure of Reconcile. See also [Gate].
+	// work: accounts then share the workers as [FairSemaphore] describes, with [SpareSlots] extra workers. Account must
+	// be quick. An error counts as a failure of Reconcile. See also [Gate].
 	Account func(ctx context.Context, key Key) (string, error)
 	// RateLimited subjects the work to its account's rate limit. Set it if a tenant can make the work call APIs or send
 	// requests at a pace of the tenant's choice. See [Rates].
@@ -58,7 +58,7 @@ type engine struct {
 	log      *slog.Logger
 	counters *counters
 	// The worker slots for ordinary calls, for slow calls, and for calls of Config.Account.
-	quick, slow, lookups *Turns
+	quick, slow, lookups *FairSemaphore
 	goroutines           sync.WaitGroup
 
 	mu      sync.Mutex
@@ -123,9 +123,9 @@ func newEngine(cfg Config[any]) *engine {
 		cfg:      cfg,
 		log:      cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)).With("controller", cfg.Name),
 		counters: cfg.Metrics.countersOf(cfg.Name),
-		quick:    NewTurns(cfg.Workers, spare),
-		slow:     NewTurns(cfg.Workers, spare),
-		lookups:  NewTurns(cfg.Workers, 0),
+		quick:    NewFairSemaphore(cfg.Workers, spare),
+		slow:     NewFairSemaphore(cfg.Workers, spare),
+		lookups:  NewFairSemaphore(cfg.Workers, 0),
 		keys:     map[any]*entry{},
 	}
 }
@@ -335,9 +335,9 @@ func (c *engine) call(ctx context.Context, key any, e *entry) (Result, error) {
 	return result, err
 }
 
-// contain calls Reconcile. For tenants' work it turns a runtime panic into an error. Otherwise one bad record would
-// crash each node that takes over the work, causing an outage for all accounts.
-func (c *engine) contain(ctx context.Context, key any) (_ Result, err error) {
+// reconcileRecovering calls Reconcile. For tenants' work it turns a runtime panic into an error. Otherwise one bad
+// record would crash each node that takes over the work, causing an outage for all accounts.
+func (c *engine) reconcileRecovering(ctx context.Context, key any) (_ Result, err error) {
 	if c.cfg.Account != nil {
 		defer func() {
 			switch p := recover().(type) {

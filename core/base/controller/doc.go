@@ -7,9 +7,9 @@
 // call; that a failed call is repeated with exponential backoff; and that no call or source is running when Run
 // returns.
 //
-// Work for tenants is queued fairly between accounts (Config.Account, [Turns]), so that neither many nor long tasks of
-// one account can starve another. [While] stops long-running work that was cancelled. Such work also passes the [Gate],
-// which applies rate limits, revocation and quarantine.
+// Work for tenants is queued fairly between accounts (Config.Account, [FairSemaphore]), so that neither many nor long
+// tasks of one account can starve another. [While] stops long-running work that was cancelled. Such work also passes
+// the [Gate], which applies rate limits, revocation and quarantine.
 //
 // It needs Reconcile functions that are idempotent and that read their state afresh, because a key does not say what
 // has changed, and because the queue is kept only in memory.

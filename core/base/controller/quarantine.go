@@ -188,13 +188,13 @@ func (q *Quarantine) leave(item *Item, finished bool) {
 func (c *engine) unlessQuarantined(ctx context.Context, account string, key any) (Result, error) {
 	q := gateOf(ctx).Quarantine
 	if q == nil || account == "" || c.cfg.Essential {
-		return c.contain(ctx, key)
+		return c.reconcileRecovering(ctx, key)
 	}
 	item, admitted := q.enter(c.cfg.Name, account, key)
 	if !admitted {
 		return Result{AgainAfter: quarantinePoll}, nil
 	}
-	result, err := c.contain(ctx, key)
+	result, err := c.reconcileRecovering(ctx, key)
 	if item != nil { // not deferred: a panic must leave the item in the journal
 		q.leave(item, err == nil && result.AgainAfter == 0 && ctx.Err() == nil)
 	}

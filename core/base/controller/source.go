@@ -18,7 +18,7 @@ type Lister[Key comparable] func(ctx context.Context, add func(Key)) error
 func Resync[Key comparable](period time.Duration, list Lister[Key]) Source[Key] {
 	return func(ctx context.Context, c *Controller[Key]) {
 		resync := func() {
-			if err := c.NoteListing(list(ctx, c.Add)); err != nil && ctx.Err() == nil {
+			if err := c.RecordListing(list(ctx, c.Add)); err != nil && ctx.Err() == nil {
 				c.engine.log.Warn("listing the keys failed; retrying", "in", period, "err", err)
 			}
 		}
@@ -35,7 +35,7 @@ func Watch[Key comparable](store kv.Store, list Lister[Key], changed func(commit
 		sub := kv.Subscription{
 			Store:  store,
 			Logger: c.engine.log,
-			List:   func(ctx context.Context) error { return c.NoteListing(list(ctx, c.AddNow)) },
+			List:   func(ctx context.Context) error { return c.RecordListing(list(ctx, c.AddNow)) },
 			Apply: func(_ context.Context, commit kv.Event) error {
 				changed(commit, c.AddNow)
 				return nil
@@ -120,12 +120,12 @@ func TimedJob(
 ) func(context.Context, Singleton) (Result, error) {
 	return func(ctx context.Context, _ Singleton) (Result, error) {
 		now := kv.TimeOf(store)
-		if now.Doubt != nil {
-			return Result{AgainAfter: DoubtPause}, nil
+		if now.Untrusted != nil {
+			return Result{AgainAfter: ClockSkewRetry}, nil
 		}
 		return Result{}, run(ctx, now.Earliest)
 	}
 }
 
-// DoubtPause is the retry interval for work that is paused because of suspected clock skew.
-const DoubtPause = 10 * time.Second
+// ClockSkewRetry is the retry interval for work that is paused because of suspected clock skew.
+const ClockSkewRetry = 10 * time.Second

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// failingAfter is how long work must have failed, at least twice and without a success, to be a Trouble.
+	// failingAfter is how long work must have failed, at least twice and without a success, to be a FailingWork.
 	failingAfter = 30 * time.Second
 	// overdueAfter is how long the oldest entry of a queue may wait.
 	overdueAfter = 10 * time.Minute
@@ -20,9 +20,9 @@ const (
 	longestJob = 6 * time.Hour
 )
 
-// Trouble is background work that keeps failing with an internal error, or whose queue does not move. It names no key,
-// because tenants choose many keys.
-type Trouble struct {
+// FailingWork is background work that keeps failing with an internal error, or whose queue does not move. It names no
+// key, because tenants choose many keys.
+type FailingWork struct {
 	Name  string        // name of the controller or the loop
 	Count int           // number of keys or queues
 	Age   time.Duration // how long the oldest one has been failing or waiting
@@ -48,12 +48,12 @@ func (s *streak) after(err error) *streak {
 }
 
 // troubles aggregates keys by job name, counting failing and waiting keys separately.
-type troubles []Trouble
+type troubles []FailingWork
 
 func (all *troubles) add(name string, age time.Duration, err error) {
-	i := slices.IndexFunc(*all, func(t Trouble) bool { return t.Name == name && (t.Err == nil) == (err == nil) })
+	i := slices.IndexFunc(*all, func(t FailingWork) bool { return t.Name == name && (t.Err == nil) == (err == nil) })
 	if i < 0 {
-		i, *all = len(*all), append(*all, Trouble{Name: name})
+		i, *all = len(*all), append(*all, FailingWork{Name: name})
 	}
 	t := &(*all)[i]
 	t.Count++
@@ -95,11 +95,11 @@ func (c *engine) examine(all *troubles) {
 	}
 }
 
-// NoteListing records the result of a source's search for keys, and returns err. [Resync] and [Watch] call it
+// RecordListing records the result of a source's search for keys, and returns err. [Resync] and [Watch] call it
 // themselves.
-func (c *Controller[Key]) NoteListing(err error) error { return c.engine.noteListing(err) }
+func (c *Controller[Key]) RecordListing(err error) error { return c.engine.recordListing(err) }
 
-func (c *engine) noteListing(err error) error {
+func (c *engine) recordListing(err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.listing = c.listing.after(err)
@@ -119,8 +119,8 @@ func (m *Metrics) change(f func()) {
 	f()
 }
 
-// NoteRound records the result of one round of a loop that is not a controller. m may be nil.
-func (m *Metrics) NoteRound(name string, err error) {
+// RecordRound records the result of one round of a loop that is not a controller. m may be nil.
+func (m *Metrics) RecordRound(name string, err error) {
 	m.change(func() { m.loops[name] = m.loops[name].after(err) })
 }
 
@@ -130,10 +130,10 @@ type queue struct {
 	id   any
 }
 
-// NoteQueue records the time since which the oldest entry of a stored queue has waited, or the zero time if no entry
-// waits. id must be comparable. The time counts only from the first such call on, and by the monotonic clock, so a wall
-// clock jump does not make a queue look overdue. m may be nil.
-func (m *Metrics) NoteQueue(name string, id any, oldest time.Time) {
+// RecordQueueAge records the time since which the oldest entry of a stored queue has waited, or the zero time if no
+// entry waits. id must be comparable. The time counts only from the first such call on, and by the monotonic clock, so
+// a wall clock jump does not make a queue look overdue. m may be nil.
+func (m *Metrics) RecordQueueAge(name string, id any, oldest time.Time) {
 	m.change(func() {
 		q, now := queue{name, id}, time.Now()
 		if oldest.IsZero() {
@@ -145,7 +145,7 @@ func (m *Metrics) NoteQueue(name string, id any, oldest time.Time) {
 }
 
 // Troubles returns the current problems, ordered by name. It does no I/O.
-func (m *Metrics) Troubles() []Trouble {
+func (m *Metrics) Troubles() []FailingWork {
 	var all troubles
 	var running []*engine
 	m.change(func() {
@@ -160,7 +160,7 @@ func (m *Metrics) Troubles() []Trouble {
 	for _, c := range running {
 		c.examine(&all)
 	}
-	slices.SortFunc(all, func(a, b Trouble) int {
+	slices.SortFunc(all, func(a, b FailingWork) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Age, a.Age))
 	})
 	return all

@@ -11,29 +11,29 @@ import (
 // SpareSlots is how many accounts can begin work at once while the long work of others holds all ordinary slots.
 const SpareSlots = 4
 
-// Turns is a semaphore that shares its slots fairly between accounts. Without contention, one account may hold all
-// ordinary slots. A freed slot goes to the waiting account that holds the fewest, with ties broken round-robin. Spare
-// slots are reserved for accounts that hold none, so that they need not wait for another account's work to finish.
-// Callers within an account are served in FIFO order. Turns is safe for concurrent use.
-type Turns struct {
+// FairSemaphore is a semaphore that shares its slots fairly between accounts. Without contention, one account may hold
+// all ordinary slots. A freed slot goes to the waiting account that holds the fewest, with ties broken round-robin.
+// Spare slots are reserved for accounts that hold none, so that they need not wait for another account's work to
+// finish. Callers within an account are served in FIFO order. FairSemaphore is safe for concurrent use.
+type FairSemaphore struct {
 	slots, spare int
 
 	mu       sync.Mutex
 	used     int
-	accounts map[string]*holding // the accounts that hold a slot or wait for one
-	waiting  []*holding          // accounts with waiters, in round-robin order
+	accounts map[string]*accountSlots // the accounts that hold a slot or wait for one
+	waiting  []*accountSlots          // accounts with waiters, in round-robin order
 }
 
-// holding tracks one account's slots and waiters.
-type holding struct {
+// accountSlots tracks one account's slots and waiters.
+type accountSlots struct {
 	account string
 	held    int
 	callers list.List // holds chan struct{}, which is closed when the caller has a slot
 }
 
-// NewTurns returns Turns with some ordinary and some spare slots.
-func NewTurns(slots, spare int) *Turns {
-	return &Turns{slots: slots, spare: spare, accounts: map[string]*holding{}}
+// NewFairSemaphore returns FairSemaphore with some ordinary and some spare slots.
+func NewFairSemaphore(slots, spare int) *FairSemaphore {
+	return &FairSemaphore{slots: slots, spare: spare, accounts: map[string]*accountSlots{}}
 }
 
 type accountKey struct{}
@@ -51,7 +51,7 @@ func AccountOf(ctx context.Context) string {
 }
 
 // Do waits for a slot for the account of ctx, and runs f in that slot. If ctx is done first, Do returns its error.
-func (t *Turns) Do(ctx context.Context, f func() error) error {
+func (t *FairSemaphore) Do(ctx context.Context, f func() error) error {
 	account := AccountOf(ctx)
 	if _, err := t.acquire(ctx, account); err != nil {
 		return err
@@ -60,11 +60,11 @@ func (t *Turns) Do(ctx context.Context, f func() error) error {
 	return f()
 }
 
-func (t *Turns) acquire(ctx context.Context, account string) (waited bool, err error) {
+func (t *FairSemaphore) acquire(ctx context.Context, account string) (waited bool, err error) {
 	t.mu.Lock()
 	s := t.accounts[account]
 	if s == nil {
-		s = &holding{account: account}
+		s = &accountSlots{account: account}
 		t.accounts[account] = s
 	}
 	if t.used < t.slots { // a slot is free, so there are no waiters
@@ -103,13 +103,13 @@ func (t *Turns) acquire(ctx context.Context, account string) (waited bool, err e
 	return true, ctx.Err()
 }
 
-func (t *Turns) release(account string) {
+func (t *FairSemaphore) release(account string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.free(t.accounts[account])
 }
 
-func (t *Turns) free(s *holding) {
+func (t *FairSemaphore) free(s *accountSlots) {
 	s.held--
 	t.used--
 	t.requeue(s)
@@ -117,8 +117,8 @@ func (t *Turns) free(s *holding) {
 }
 
 // requeue puts an account behind the others that wait, or forgets it if it has no callers.
-func (t *Turns) requeue(s *holding) {
-	t.waiting = slices.DeleteFunc(t.waiting, func(other *holding) bool { return other == s })
+func (t *FairSemaphore) requeue(s *accountSlots) {
+	t.waiting = slices.DeleteFunc(t.waiting, func(other *accountSlots) bool { return other == s })
 	if s.callers.Len() > 0 {
 		t.waiting = append(t.waiting, s)
 	} else if s.held == 0 {
@@ -127,9 +127,9 @@ func (t *Turns) requeue(s *holding) {
 }
 
 // grant gives the free slots to waiting callers.
-func (t *Turns) grant() {
+func (t *FairSemaphore) grant() {
 	for len(t.waiting) > 0 {
-		s := slices.MinFunc(t.waiting, func(a, b *holding) int { return a.held - b.held })
+		s := slices.MinFunc(t.waiting, func(a, b *accountSlots) int { return a.held - b.held })
 		if t.used >= t.slots+t.spare || t.used >= t.slots && s.held > 0 {
 			return
 		}
@@ -140,9 +140,9 @@ func (t *Turns) grant() {
 	}
 }
 
-// InTurns returns tasks in round-robin order by account: the first task of each account, then the second, and
+// RoundRobin returns tasks in round-robin order by account: the first task of each account, then the second, and
 // so on. In each round, accounts with fewer tasks come first. It is for a job that works through a list by itself.
-func InTurns[T any](tasks []T, account func(T) string) []T {
+func RoundRobin[T any](tasks []T, account func(T) string) []T {
 	type turn struct {
 		task    T
 		account string

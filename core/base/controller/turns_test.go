@@ -50,7 +50,7 @@ func TestAnAccountStartsAtOnceWhileAnotherHoldsAllWorkers(t *testing.T) {
 
 func TestAccountsTakeTurnsWhateverTheirBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns, order := controller.NewTurns(1, 0), ""
+		turns, order := controller.NewFairSemaphore(1, 0), ""
 		var all sync.WaitGroup
 		for _, account := range "aaaaxbbc" {
 			ctx, leave := context.WithCancel(controller.ForAccount(t.Context(), string(account)))

@@ -12,8 +12,8 @@ import (
 type worker struct {
 	account string
 	added   <-chan struct{} // receives when the call's key was added
-	held    *Turns          // the semaphore in which the call holds a slot, or nil
-	slow    *Turns
+	held    *FairSemaphore  // the semaphore in which the call holds a slot, or nil
+	slow    *FairSemaphore
 	stopped context.Context // done when the controller stops
 
 	rates     *Rates // nil unless the work is rate limited
@@ -27,7 +27,7 @@ type worker struct {
 // workerKey finds the worker in the context that Reconcile is given.
 type workerKey struct{}
 
-func (w *worker) acquire(slots *Turns) (waited bool, err error) {
+func (w *worker) acquire(slots *FairSemaphore) (waited bool, err error) {
 	if waited, err = slots.acquire(w.stopped, w.account); err == nil {
 		w.held = slots
 	}

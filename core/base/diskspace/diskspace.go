@@ -71,12 +71,12 @@ func (s Space) Above(l Level) int64 {
 	return s.Free - Reserve - int64(l)*margin
 }
 
-// fastest is the highest write rate that polling keeps up with, in bytes per millisecond: about 4 GB/s.
-const fastest = 4 << 20
+// maxWriteRate is the highest write rate that polling keeps up with, in bytes per millisecond: about 4 GB/s.
+const maxWriteRate = 4 << 20
 
-// NextLook returns the time after which the disk has to be measured again, so that no writer is far below a level.
-func (s Space) NextLook(l Level) time.Duration {
-	return time.Duration(min(max(s.Above(l)/fastest, 5), 2000)) * time.Millisecond
+// NextCheck returns the time after which the disk has to be measured again, so that no writer is far below a level.
+func (s Space) NextCheck(l Level) time.Duration {
+	return time.Duration(min(max(s.Above(l)/maxWriteRate, 5), 2000)) * time.Millisecond
 }
 
 // Check returns ErrFull unless n more bytes may be written at a level.
@@ -107,7 +107,7 @@ func (d Disk) Guard(ctx context.Context, l Level, write func(context.Context) er
 			select {
 			case <-ctx.Done():
 				return
-			case <-time.After(s.NextLook(l)):
+			case <-time.After(s.NextCheck(l)):
 			}
 		}
 	})

@@ -142,9 +142,9 @@ type Config struct {
 	StrictRegion bool
 	// DisableV2 refuses Version 2 signatures, which cover neither all headers nor the body.
 	DisableV2 bool
-	// DenyOddExpires reports an X-Amz-Expires that is not a number between one second and one week as denied access,
-	// instead of as an invalid parameter.
-	DenyOddExpires bool
+	// DenyInvalidExpires reports an X-Amz-Expires that is not a number between one second and one week as denied
+	// access, instead of as an invalid parameter.
+	DenyInvalidExpires bool
 	// CacheSize limits the number of cached signing keys, split evenly between two generations. 0 means 32,768.
 	CacheSize int
 }

@@ -38,13 +38,13 @@ import (
 
 // Config configures a Service.
 type Config struct {
-	Store     kv.Store
-	Sealer    *iam.Sealer
-	Objects   *object.Service
-	Snapshots *recovery.Snapshotter
-	DataDir   string
-	Program   string // version of the binary
-	Network   platform.Network
+	Store         kv.Store
+	Sealer        *iam.Sealer
+	Objects       *object.Service
+	Snapshots     *recovery.Snapshotter
+	DataDir       string
+	BinaryVersion string // version of the binary
+	Network       platform.Network
 
 	Logger      *slog.Logger
 	Controllers *controller.Metrics // may be nil
@@ -59,8 +59,8 @@ type Service struct {
 // New returns a Service, which makes no backup until Run is called.
 func New(cfg Config) *Service { return &Service{cfg: cfg} }
 
-// Place is a backup destination (a directory or a bucket) with its credentials.
-type Place struct {
+// Destination is a backup destination (a directory or a bucket) with its credentials.
+type Destination struct {
 	Location   string            `json:"location"`            // an absolute path, or s3://BUCKET/PREFIX
 	Endpoint   string            `json:"endpoint,omitempty"`  // endpoint of the S3 service; "" is Amazon's
 	Variables  map[string]string `json:"variables,omitempty"` // AWS variables, such as AWS_ACCESS_KEY_ID
@@ -68,7 +68,7 @@ type Place struct {
 }
 
 // String describes the destination without its secrets.
-func (p Place) String() string {
+func (p Destination) String() string {
 	name := strings.TrimRight(p.Location, "/")
 	if u, err := url.Parse(p.Endpoint); err == nil && u.Host != "" {
 		name += " at " + u.Host
@@ -76,7 +76,7 @@ func (p Place) String() string {
 	return name
 }
 
-func (p Place) target(network platform.Network) (backup.Target, error) {
+func (p Destination) target(network platform.Network) (backup.Target, error) {
 	if !recovery.IsBucket(p.Location) && !filepath.IsAbs(p.Location) {
 		return nil, fmt.Errorf("%q is neither an absolute path nor s3://BUCKET/PREFIX", p.Location)
 	}
@@ -91,7 +91,7 @@ func (p Place) target(network platform.Network) (backup.Target, error) {
 // state is the only row of this package.
 type state struct {
 	Status
-	Sealed []byte // the schedule's Place, encrypted
+	Sealed []byte // the schedule's Destination, encrypted
 }
 
 var states = table.Table[state]{
@@ -128,13 +128,13 @@ func update(ctx context.Context, store kv.Store, change func(*state)) error {
 
 // PrepareCopy adjusts a metadata store that was restored from m, so that the restored server does not modify anything
 // that the original server may still use.
-func PrepareCopy(ctx context.Context, store kv.Store, m *backup.Manifest, from Place) error {
+func PrepareCopy(ctx context.Context, store kv.Store, m *backup.Manifest, from Destination) error {
 	if err := cold.Suspend(ctx, store); err != nil {
 		return err
 	}
 	return update(ctx, store, func(s *state) {
 		if m.Complete() {
-			s.Last = &Backup{ID: m.ID(), Time: m.Created, Place: from.String()}
+			s.Last = &Backup{ID: m.ID(), Time: m.Created, Destination: from.String()}
 		}
 		if s.Schedule != nil {
 			s.Schedule.Suspended = true

@@ -18,8 +18,8 @@ import (
 // RestoreInput is the input of RestoreBucket.
 type RestoreInput struct {
 	object.RecoverInput
-	From Place  `json:"from,omitzero"` // if it has no location, the schedule's destination is used
-	ID   string `json:"id,omitempty"`  // ID of the backup; "" is the newest
+	From Destination `json:"from,omitzero"` // if it has no location, the schedule's destination is used
+	ID   string      `json:"id,omitempty"`  // ID of the backup; "" is the newest
 }
 
 // Restored is the result of RestoreBucket.
@@ -43,7 +43,7 @@ func (s *Service) RestoreBucket(ctx context.Context, in RestoreInput) (res Resto
 		if err != nil {
 			return res, err
 		}
-		if in.From, err = s.placeOf(st); err != nil {
+		if in.From, err = s.destinationOf(st); err != nil {
 			return res, err
 		}
 	}
@@ -62,7 +62,7 @@ func (s *Service) RestoreBucket(ctx context.Context, in RestoreInput) (res Resto
 
 // find opens a backup and verifies that this server made it. Another server's backup is rejected, because the keys for
 // its encrypted objects are unknown.
-func (s *Service) find(ctx context.Context, from Place, id string) (*backup.Repository, *backup.Manifest, error) {
+func (s *Service) find(ctx context.Context, from Destination, id string) (*backup.Repository, *backup.Manifest, error) {
 	t, err := from.target(s.cfg.Network)
 	if err != nil {
 		return nil, nil, err
@@ -78,7 +78,7 @@ func (s *Service) find(ctx context.Context, from Place, id string) (*backup.Repo
 	masterKeys, err := s.cfg.Snapshots.SyncKeys(ctx)
 	switch {
 	case err != nil:
-	case !recovery.MadeWith(m, masterKeys):
+	case !recovery.SignedWith(m, masterKeys):
 		err = fmt.Errorf("%s is not signed by this server; restore the whole backup with aureole restore", m.ID())
 	case from.Passphrase != "":
 		err = recovery.Authenticate(ctx, repo, m, recovery.Secrets{Passphrase: from.Passphrase})

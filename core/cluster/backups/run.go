@@ -41,9 +41,9 @@ func (s *Service) reconcile(ctx context.Context, _ controller.Singleton) (contro
 		return controller.Result{}, ctx.Err()
 	}
 	if failure != nil {
-		s.cfg.Logger.Error("the scheduled backup has failed", "place", st.Schedule.Place, "err", failure)
+		s.cfg.Logger.Error("the scheduled backup has failed", "place", st.Schedule.Destination, "err", failure)
 	}
-	return controller.Result{}, r.note(ctx, func(c *Schedule) {
+	return controller.Result{}, r.updateSchedule(ctx, func(c *Schedule) {
 		c.Failed, c.Failure = (time.Time{}), ""
 		if failure != nil {
 			c.Failed = time.Now().UTC()
@@ -63,8 +63,8 @@ func (r *run) belongsTo(st *state) bool {
 	return st.Schedule != nil && st.Schedule.Set.Equal(r.schedule.Set)
 }
 
-// note changes the stored schedule, unless the operator has replaced it.
-func (r *run) note(ctx context.Context, change func(*Schedule)) error {
+// updateSchedule changes the stored schedule, unless the operator has replaced it.
+func (r *run) updateSchedule(ctx context.Context, change func(*Schedule)) error {
 	return update(ctx, r.cfg.Store, func(st *state) {
 		if r.belongsTo(st) {
 			change(st.Schedule)
@@ -73,7 +73,7 @@ func (r *run) note(ctx context.Context, change func(*Schedule)) error {
 }
 
 func (r *run) perform(ctx context.Context, st *state) error {
-	place, err := r.placeOf(st)
+	place, err := r.destinationOf(st)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (r *run) perform(ctx context.Context, st *state) error {
 	if err != nil {
 		return err
 	}
-	if err := r.note(ctx, func(c *Schedule) { c.Made = m.Created }); err != nil {
+	if err := r.updateSchedule(ctx, func(c *Schedule) { c.LastSnapshot = m.Created }); err != nil {
 		return err
 	}
 	if err := r.maintain(ctx, m.Created); err != nil {
@@ -107,7 +107,7 @@ func (r *run) perform(ctx context.Context, st *state) error {
 	return nil
 }
 
-func (r *run) backUp(ctx context.Context, place Place) (*backup.Manifest, error) {
+func (r *run) backUp(ctx context.Context, place Destination) (*backup.Manifest, error) {
 	snapshot, release, err := r.Snapshot(ctx, place.String())
 	if err != nil {
 		return nil, err
@@ -115,13 +115,14 @@ func (r *run) backUp(ctx context.Context, place Place) (*backup.Manifest, error)
 	defer release()
 	m, err := recovery.Backup(ctx, r.repo, &snapshot, recovery.Options{
 		DataDir: r.cfg.DataDir, Keys: backup.KeysSealed, Passphrase: place.Passphrase, Rate: r.schedule.Rate,
-		Log: r.cfg.Logger, Program: r.cfg.Program, References: References, Scheduled: true, Network: r.cfg.Network,
+		Log: r.cfg.Logger, BinaryVersion: r.cfg.BinaryVersion, References: References, Scheduled: true,
+		Network: r.cfg.Network,
 	})
 	if err != nil || !m.Complete() {
 		return m, err
 	}
 	r.cfg.Logger.Info("backup is complete", "id", m.ID(), "bytes", m.Bytes, "newBytes", m.NewBytes)
-	return m, r.Record(ctx, Backup{ID: m.ID(), Time: m.Created, Place: place.String()})
+	return m, r.Record(ctx, Backup{ID: m.ID(), Time: m.Created, Destination: place.String()})
 }
 
 // maintain verifies the backups if that is due, and removes old ones. Newly found damage may be in the newest backup,
@@ -133,7 +134,7 @@ func (r *run) maintain(ctx context.Context, made time.Time) error {
 		if err != nil {
 			return err
 		}
-		err = r.note(ctx, func(c *Schedule) { c.Verified, c.Damaged = time.Now().UTC(), len(report.Damage) })
+		err = r.updateSchedule(ctx, func(c *Schedule) { c.Verified, c.Damaged = time.Now().UTC(), len(report.Damage) })
 		if err != nil || len(report.Damage) > c.Damaged {
 			return err
 		}
@@ -146,19 +147,19 @@ func (r *run) maintain(ctx context.Context, made time.Time) error {
 	if err != nil {
 		return err
 	}
-	drop := surplus(slices.DeleteFunc(all, func(l backup.Listed) bool {
-		return l.Err != nil || !l.Manifest.Scheduled || !recovery.MadeWith(l.Manifest, masterKeys)
+	drop := backupsToPrune(slices.DeleteFunc(all, func(l backup.Listed) bool {
+		return l.Err != nil || !l.Manifest.Scheduled || !recovery.SignedWith(l.Manifest, masterKeys)
 	}), c.Keep, made)
 	if _, err := r.repo.Prune(ctx, func(l backup.Listed) bool { return !drop[l.ID] }); err != nil {
 		return err
 	}
-	return r.cfg.Objects.Cold.Advance(ctx, c.Place, OldestEpoch(ctx, r.repo))
+	return r.cfg.Objects.Cold.Advance(ctx, c.Destination, OldestEpoch(ctx, r.repo))
 }
 
-// surplus returns the IDs of the backups to prune. It retains the newest keep backups, and also the newest keep
+// backupsToPrune returns the IDs of the backups to prune. It retains the newest keep backups, and also the newest keep
 // complete ones. made is the time of the backup that was just made. A later time shows a wrong clock, so that backup is
 // neither counted nor pruned.
-func surplus(oldestFirst []backup.Listed, keep int, made time.Time) map[string]bool {
+func backupsToPrune(oldestFirst []backup.Listed, keep int, made time.Time) map[string]bool {
 	oldestFirst = slices.DeleteFunc(oldestFirst, func(l backup.Listed) bool { return l.Manifest.Created.After(made) })
 	drop, complete := make(map[string]bool), 0
 	for i, l := range slices.Backward(oldestFirst) {

@@ -43,23 +43,23 @@ func (p Policy) validate() error {
 // Schedule is a backup policy with the results of its latest runs.
 type Schedule struct {
 	Policy
-	Place     string    `json:"place"`
-	Set       time.Time `json:"set"`                 // when the schedule was set; also serves as its ID
-	Suspended bool      `json:"suspended,omitempty"` // see PrepareCopy
+	Destination string    `json:"place"`
+	Set         time.Time `json:"set"`                 // when the schedule was set; also serves as its ID
+	Suspended   bool      `json:"suspended,omitempty"` // see PrepareCopy
 
-	Made     time.Time `json:"made,omitzero"`   // snapshot time of the last backup, complete or not
-	Failed   time.Time `json:"failed,omitzero"` // the end of the last run, if that has failed
-	Failure  string    `json:"failure,omitempty"`
-	Verified time.Time `json:"verified,omitzero"`
-	Damaged  int       `json:"damaged,omitempty"` // corrupt files found by the last verification
+	LastSnapshot time.Time `json:"made,omitzero"`   // snapshot time of the last backup, complete or not
+	Failed       time.Time `json:"failed,omitzero"` // the end of the last run, if that has failed
+	Failure      string    `json:"failure,omitempty"`
+	Verified     time.Time `json:"verified,omitzero"`
+	Damaged      int       `json:"damaged,omitempty"` // corrupt files found by the last verification
 }
 
 // due returns when the next backup should begin.
 func (c *Schedule) due() time.Time {
-	if c.Made.IsZero() {
+	if c.LastSnapshot.IsZero() {
 		return c.Set
 	}
-	return c.Made.Add(-c.At).Truncate(c.Every).Add(c.At + c.Every)
+	return c.LastSnapshot.Add(-c.At).Truncate(c.Every).Add(c.At + c.Every)
 }
 
 // wait returns the time until the next attempt. It ignores future timestamps left by a wrong clock.
@@ -75,7 +75,7 @@ func (c *Schedule) wait(now time.Time) (wait time.Duration) {
 
 // SetSchedule replaces the schedule. The destination must be empty, or encrypted with the passphrase. The first backup
 // begins at once.
-func (s *Service) SetSchedule(ctx context.Context, place Place, p Policy) error {
+func (s *Service) SetSchedule(ctx context.Context, place Destination, p Policy) error {
 	if err := p.validate(); err != nil {
 		return refused(err)
 	}
@@ -97,8 +97,8 @@ func (s *Service) SetSchedule(ctx context.Context, place Place, p Policy) error 
 		return err
 	}
 	return update(ctx, s.cfg.Store, func(st *state) {
-		next := &Schedule{Policy: p, Place: place.String(), Set: time.Now().UTC()}
-		if old := st.Schedule; old != nil && old.Place == next.Place {
+		next := &Schedule{Policy: p, Destination: place.String(), Set: time.Now().UTC()}
+		if old := st.Schedule; old != nil && old.Destination == next.Destination {
 			next.Damaged = old.Damaged
 		}
 		st.Schedule, st.Sealed = next, s.cfg.Sealer.Seal(states.Prefix, iam.NewSecret(string(secret)))
@@ -110,7 +110,7 @@ func (s *Service) DeleteSchedule(ctx context.Context) error {
 	return update(ctx, s.cfg.Store, func(st *state) { st.Schedule, st.Sealed = nil, nil })
 }
 
-func (s *Service) placeOf(st *state) (p Place, _ error) {
+func (s *Service) destinationOf(st *state) (p Destination, _ error) {
 	if st.Schedule == nil {
 		return p, errs.New(errs.Invalid, "", "no backups are scheduled, so specify the backup destination")
 	}

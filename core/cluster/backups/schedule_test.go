@@ -24,7 +24,7 @@ func TestBackupsAreDueAtTheirTimeOfDay(t *testing.T) {
 		{name: "just failed", made: noon.Add(-day), failed: noon, wait: retryAfter},
 		{name: "the clock was ahead", made: noon.Add(100 * day), failed: noon.Add(100 * day)},
 	} {
-		s := &Schedule{Policy: Policy{Every: day, At: 3 * time.Hour}, Made: c.made, Failed: c.failed}
+		s := &Schedule{Policy: Policy{Every: day, At: 3 * time.Hour}, LastSnapshot: c.made, Failed: c.failed}
 		if wait, problems := s.wait(noon), (Status{Schedule: s}).problems(noon); wait != c.wait ||
 			(problems != nil) != c.overdue {
 			t.Errorf("%s: waits %v with the problems %q, want %v and overdue %v", c.name, wait, problems, c.wait,
@@ -38,7 +38,7 @@ func TestIncompleteBackupsDisplaceNoCompleteOne(t *testing.T) {
 	for i, missing := range [][]string{nil, nil, nil, {"a"}, {"a"}, {"a"}} {
 		all = append(all, backup.Listed{ID: strconv.Itoa(i), Manifest: &backup.Manifest{Missing: missing}})
 	}
-	if got := slices.Sorted(maps.Keys(surplus(all, 2, time.Time{}))); !slices.Equal(got, []string{"0", "3"}) {
+	if got := slices.Sorted(maps.Keys(backupsToPrune(all, 2, time.Time{}))); !slices.Equal(got, []string{"0", "3"}) {
 		t.Errorf("keeping 2 removes %q, want 0 and 3", got)
 	}
 }
@@ -49,7 +49,7 @@ func TestBackupFromAClockThatWasAheadDisplacesNoOther(t *testing.T) {
 	for i, created := range []time.Time{now.Add(-day), now, now.Add(100 * day)} {
 		all = append(all, backup.Listed{ID: strconv.Itoa(i), Manifest: &backup.Manifest{Created: created}})
 	}
-	if got := slices.Sorted(maps.Keys(surplus(all, 1, now))); !slices.Equal(got, []string{"0"}) {
+	if got := slices.Sorted(maps.Keys(backupsToPrune(all, 1, now))); !slices.Equal(got, []string{"0"}) {
 		t.Errorf("keeping 1 removes %q, want only 0", got)
 	}
 }

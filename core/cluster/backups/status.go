@@ -16,9 +16,9 @@ type Status struct {
 
 // Backup describes a complete backup.
 type Backup struct {
-	ID    string    `json:"id"`
-	Time  time.Time `json:"time"` // time of its snapshot
-	Place string    `json:"place"`
+	ID          string    `json:"id"`
+	Time        time.Time `json:"time"` // time of its snapshot
+	Destination string    `json:"place"`
 	// OldestEpoch is the lowest epoch among the destination's backups, or 0 if unknown; see [OldestEpoch].
 	OldestEpoch int64 `json:"oldestEpoch,omitempty"`
 }
@@ -34,10 +34,10 @@ func (s *Service) Status(ctx context.Context) (Status, error) {
 
 // Record records that a backup is complete.
 func (s *Service) Record(ctx context.Context, b Backup) error {
-	if b.ID == "" || b.Place == "" || b.Time.IsZero() {
+	if b.ID == "" || b.Destination == "" || b.Time.IsZero() {
 		return errs.New(errs.Invalid, "", "a backup must have an ID, a time and a destination")
 	}
-	if err := s.cfg.Objects.Cold.Advance(ctx, b.Place, b.OldestEpoch); err != nil {
+	if err := s.cfg.Objects.Cold.Advance(ctx, b.Destination, b.OldestEpoch); err != nil {
 		return err
 	}
 	return update(ctx, s.cfg.Store, func(st *state) { st.Last = &b })
@@ -65,18 +65,19 @@ func (s Status) problems(now time.Time) (all []string) {
 	case c == nil:
 		return nil
 	case c.Suspended:
-		return []string{"this server was restored, so its backups to " + c.Place + " are paused: if the original " +
+		return []string{"this server was restored, so its backups to " + c.Destination +
+			" are paused: if the original " +
 			"server is gone, run aureole backup schedule again; otherwise run aureole backup unschedule"}
 	case c.Failure != "":
-		all = append(all, fmt.Sprintf("the scheduled backup to %s has failed, and will be retried: %s", c.Place,
+		all = append(all, fmt.Sprintf("the scheduled backup to %s has failed, and will be retried: %s", c.Destination,
 			c.Failure))
 	case now.Sub(c.due()) > max(c.Every/2, time.Hour):
 		all = append(all, fmt.Sprintf("the backup to %s that was due at %s is not complete: see the log, or set the "+
-			"schedule with a higher --rate", c.Place, c.due().UTC().Format(time.RFC3339)))
+			"schedule with a higher --rate", c.Destination, c.due().UTC().Format(time.RFC3339)))
 	}
 	if c.Damaged > 0 {
 		all = append(all, fmt.Sprintf("%d files of the backups in %s are damaged: the next backup rewrites the data "+
-			"that the server still has; aureole backup verify lists the affected backups", c.Damaged, c.Place))
+			"that the server still has; aureole backup verify lists the affected backups", c.Damaged, c.Destination))
 	}
 	return all
 }

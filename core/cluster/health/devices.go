@@ -64,7 +64,7 @@ func (a *assessment) devices() {
 func (a *assessment) count(ok func(blobpool.DeviceUsage) bool) map[string]int {
 	by := make(map[string]int)
 	for _, u := range a.Devices {
-		if u.Works && u.Device.Takes() && ok(u) {
+		if u.Works && u.Device.AcceptsData() && ok(u) {
 			by[u.Device.Node]++
 		}
 	}
@@ -114,7 +114,7 @@ func (a *assessment) writes() int {
 		a.add(KindWriteQuorum, "delete objects, or add a device with aureole ring add",
 			"too many devices are full, so large uploads are refused")
 	}
-	return a.spareWriters(a.writers(a.sound))
+	return a.spareWriters(a.writers(a.isReliable))
 }
 
 // reads returns how many more nodes can fail while every blob stays readable. It also reports missing replicas.
@@ -128,7 +128,7 @@ func (a *assessment) reads() (spare int) {
 	}
 	usable := make(map[blobref.DeviceID]bool)
 	for _, u := range a.Devices {
-		usable[u.Device.ID] = u.Works && a.sound(u.Device.Node)
+		usable[u.Device.ID] = u.Works && a.isReliable(u.Device.Node)
 	}
 	fewest := a.Ring.Width()
 	var ids []blobref.DeviceID
@@ -141,11 +141,13 @@ func (a *assessment) reads() (spare int) {
 			a.Exposed++
 		}
 	}
-	if a.Exposed > 0 && len(a.Roster.Storing()) > 1 {
+	if a.Exposed > 0 && len(a.Roster.StorageNodes()) > 1 {
 		a.add(KindReplicas, "if this persists, check replicas and zones in aureole ring",
 			"%d partitions have all replicas on one node", a.Exposed)
 	}
-	awaited := slices.ContainsFunc(a.Devices, func(u blobpool.DeviceUsage) bool { return !u.Works && u.Device.Takes() })
+	awaited := slices.ContainsFunc(a.Devices, func(u blobpool.DeviceUsage) bool {
+		return !u.Works && u.Device.AcceptsData()
+	})
 	wanted, code := fmt.Sprintf("%d replicas", a.Ring.Width()), a.Ring.Code()
 	if !code.IsZero() {
 		wanted += fmt.Sprintf(" or %d fragments", code.Width())

@@ -8,9 +8,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/clock"
 )
 
-// doubts reports the nodes that have paused deletion as a precaution, because of clock skew or suspiciously many
-// orphaned blobs.
-func (a *assessment) doubts() {
+// pausedDeletions reports the nodes that have paused deletion as a precaution, because of clock skew or suspiciously
+// many orphaned blobs.
+func (a *assessment) pausedDeletions() {
 	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
 		r, where := a.Reports[id], ""
 		if a.Roster != nil {
@@ -36,13 +36,13 @@ func (a *assessment) clock(id, where string) {
 	switch {
 	case c.Outvoted:
 		a.add(KindClock, "set that clock", "the clock%s %s (%s), so the node has paused expiration of data and locks",
-			where, c.Doubt, shows)
+			where, c.Untrusted, shows)
 		a.unready(id == a.Self)
-	case c.Doubt != "":
+	case c.Untrusted != "":
 		a.add(KindClock, "correct whichever clock is wrong; if this one is right, run aureole admin confirm-clock"+
 			where,
-			"the clock%s %s (%s), so expiration of data and locks is paused", where, c.Doubt, shows)
-	case c.Expected.IsZero() && !c.Wall.IsZero() && own.Doubt == "" && c.Wall.Sub(own.Wall).Abs() > clock.Tolerance:
+			"the clock%s %s (%s), so expiration of data and locks is paused", where, c.Untrusted, shows)
+	case c.Expected.IsZero() && !c.Wall.IsZero() && own.Untrusted == "" && c.Wall.Sub(own.Wall).Abs() > clock.Tolerance:
 		a.add(KindClock, "set that clock", "the clock%s %v (%s)", where, clock.ErrOutvoted, shows)
 	}
 }

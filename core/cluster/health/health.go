@@ -30,10 +30,11 @@ type Observation struct {
 	Stuck      bool   // the observation timed out, and holds only this server's symptoms
 	Records    Records
 
-	Roster       *membership.Roster // nil on a single server
-	HostsUnasked bool               // compute-only nodes were not asked for reports
-	Unreachable  []string           // ids of the nodes that do not respond to pings
-	Reports      map[string]Report  // keyed by id; of this server and, after a survey, of the nodes that have responded
+	Roster          *membership.Roster // nil on a single server
+	HostsNotQueried bool               // compute-only nodes were not asked for reports
+	Unreachable     []string           // ids of the nodes that do not respond to pings
+	// Keyed by id; of this server and, after a survey, of the nodes that have responded.
+	Reports map[string]Report
 
 	Ring    *ring.Ring // nil while the server starts
 	Devices []blobpool.DeviceUsage
@@ -72,8 +73,8 @@ type Report struct {
 
 	Symptoms []Symptom `json:"symptoms,omitempty"`
 
-	// MayFoundAgain means that the node's settings would let it create a new region if its directory were empty.
-	MayFoundAgain bool `json:"mayFoundAgain,omitempty"`
+	// MayBootstrap means that the node's settings would let it create a new region if its directory were empty.
+	MayBootstrap bool `json:"mayFoundAgain,omitempty"`
 
 	// NeedSpace is the number of blobs in its partitions whose conversion waits for free space.
 	NeedSpace int64 `json:"needSpace,omitempty"`
@@ -207,7 +208,7 @@ func Assess(o Observation) Verdict {
 	a.copies()
 	a.conversion()
 	a.indexes()
-	a.doubts()
+	a.pausedDeletions()
 	a.scrubs()
 	a.audits()
 	for _, what := range o.Records.Backups {
@@ -338,10 +339,10 @@ func (a *assessment) summary() string {
 		return "Any one node may fail."
 	case a.Tolerates > 1:
 		return fmt.Sprintf("Any %d nodes may fail.", a.Tolerates)
-	case len(a.Roster.Storing()) == 1:
+	case len(a.Roster.StorageNodes()) == 1:
 		return "One node has all data, and requests fail while that node is unreachable. " +
 			"Join two more without --compute-only to change that."
-	case a.unsoundStores() > 0 || a.has(KindDevice, KindFull, KindReplicas, KindDraining):
+	case a.unreliableStorageNodes() > 0 || a.has(KindDevice, KindFull, KindReplicas, KindDraining):
 		return "Do not stop any node until the problems above are solved."
 	case a.Blobs == nil:
 		return "Do not stop any node yet: the blob replicas are being checked and completed."

@@ -26,7 +26,7 @@ type scene struct {
 
 func healthy(t *testing.T, nodes int) *scene {
 	s := &scene{t: t, Observation: health.Observation{
-		Self: "n1", Roster: &membership.Roster{Version: kv.ProgramVersion}, Reports: map[string]health.Report{},
+		Self: "n1", Roster: &membership.Roster{Version: kv.BinaryVersion}, Reports: map[string]health.Report{},
 		Blobs: &health.Blobs{Fewest: 3}, Shards: []replicated.ShardHealth{{Leader: "n1"}, {Leader: "n1"}},
 	}}
 	b := testutil.MustGet(ring.New(ring.Config{Power: 5, Replicas: 3}))(t)

@@ -50,7 +50,7 @@ func (a *assessment) askedForReports() bool { return a.Surveyed && a.Reports != 
 func (a *assessment) unreachable(m membership.NodeInfo) bool {
 	_, reported := a.Reports[m.ID]
 	r := a.replicasOn(m.ID)
-	silent := slices.Contains(a.Unreachable, m.ID) || m.ComputeOnly && a.askedForReports() && !a.HostsUnasked
+	silent := slices.Contains(a.Unreachable, m.ID) || m.ComputeOnly && a.askedForReports() && !a.HostsNotQueried
 	responds := reported || r.states[replicated.ReplicaUnreachable] < len(a.Shards) && len(r.states) > 0
 	return m.ID != a.Self && !responds && silent
 }
@@ -80,7 +80,7 @@ func (a *assessment) majority() {
 	case a.Unreadable == "" || a.Removed:
 		return
 	case !a.Surveyed && a.Roster != nil &&
-		2*countFunc(a.Roster.Storing(), a.unreachable) >= len(a.Roster.Voters(kv.Control)):
+		2*countFunc(a.Roster.StorageNodes(), a.unreachable) >= len(a.Roster.Voters(kv.Control)):
 		a.noMajority = true
 		a.add(KindMajority, fix, "no majority of the nodes responds")
 	default:
@@ -107,7 +107,7 @@ func (a *assessment) nodes() {
 			a.add(KindDraining, fmt.Sprintf("when it is empty, run aureole cluster remove %s; "+
 				"aureole cluster promote %[1]s undoes the drain", m.Name), "node %s is draining", m.Name)
 		}
-		if a.Reports[m.ID].MayFoundAgain {
+		if a.Reports[m.ID].MayBootstrap {
 			a.add(KindOther, "restart it with --node-name "+m.Name+", and keep that setting",
 				"node %s may start as a second, empty region if it loses its data directory", m.Name)
 		}
@@ -147,7 +147,7 @@ func (a *assessment) node(m membership.NodeInfo) {
 		found(KindStore, fmt.Sprintf("using a metadata store with %d damaged files", report.DamagedFiles),
 			"it fetches the metadata store again automatically once the other nodes have a majority; if that does "+
 				"not happen, "+replace)
-		a.unready(self && len(a.Roster.Storing()) > 1)
+		a.unready(self && len(a.Roster.StorageNodes()) > 1)
 	case report.Full:
 		found(KindFull, "out of space for its metadata store", "delete objects, or free space on its metadata disks")
 		// Reads and deletes still work, so the node leaves a load balancer only if other nodes can do more.
@@ -166,7 +166,7 @@ func (a *assessment) node(m membership.NodeInfo) {
 // links finds nodes that respond to this node, but not to each other. They are of no use to each other when a third
 // node fails, so one of each pair is not relied on.
 func (a *assessment) links() {
-	storing := a.Roster.Storing()
+	storing := a.Roster.StorageNodes()
 	for i, m := range storing {
 		for _, other := range storing[:i] {
 			if a.Shards == nil || a.Nodes[m.ID] != "" || a.Nodes[other.ID] != "" {
@@ -182,13 +182,15 @@ func (a *assessment) links() {
 	}
 }
 
-// sound reports whether a node can be relied on.
-func (a *assessment) sound(id string) bool {
+// isReliable reports whether a node can be relied on.
+func (a *assessment) isReliable(id string) bool {
 	return a.Roster == nil || a.Roster.Find(id) != nil && a.Nodes[id] == ""
 }
 
-func (a *assessment) unsoundStores() int {
-	return len(slices.DeleteFunc(a.Roster.Storing(), func(m membership.NodeInfo) bool { return a.sound(m.ID) }))
+func (a *assessment) unreliableStorageNodes() int {
+	return len(slices.DeleteFunc(a.Roster.StorageNodes(), func(m membership.NodeInfo) bool {
+		return a.isReliable(m.ID)
+	}))
 }
 
 // shards returns how many more nodes can fail while every shard keeps a Raft majority. Voters are reassigned
@@ -203,7 +205,7 @@ func (a *assessment) shards() (spare int) {
 		spare = min(spare, shard.Tolerates())
 		for _, ids := range [][]string{Voters(shard), a.Roster.Voters(kv.Shard(i))} {
 			majority := len(ids)/2 + 1
-			spare = min(spare, len(slices.DeleteFunc(ids, func(id string) bool { return !a.sound(id) }))-majority)
+			spare = min(spare, len(slices.DeleteFunc(ids, func(id string) bool { return !a.isReliable(id) }))-majority)
 		}
 	}
 	if electing > 0 {

@@ -219,7 +219,7 @@ func TestDamageIsNeverServed(t *testing.T) {
 
 func TestMapsAreFreedOnAFullDisk(t *testing.T) {
 	s, w := open(t)
-	ctx, k, tight := t.Context(), chunk.Plain("owner"), localtest.NewTight(t, w.Store)
+	ctx, k, tight := t.Context(), chunk.Plain("owner"), localtest.NewLowSpace(t, w.Store)
 	w.Store = tight
 	check(t, s.Create(ctx, "a", ""))
 	for n := range 255 { // more reference counts than a batch may put for nothing

@@ -66,7 +66,7 @@ func (s *Service) resume(ctx context.Context, account string) (bool, error) {
 			return false, nil
 		}
 		_, _ = i.Start(tx.Now) // a stopped instance can always start
-		return true, s.provide(tx, i)
+		return true, s.allocateForStart(tx, i)
 	})
 }
 

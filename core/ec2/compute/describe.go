@@ -29,7 +29,7 @@ func (s *Service) Each(ctx context.Context, account, after string, f func(*recor
 		it := v.Scan(bounds)
 		defer func() { err = errors.Join(err, it.Close()) }()
 		for ok := it.First(); ok; ok = it.Next() {
-			i, err := s.listed(ctx, it.Key(), it.Value(), it.Revision())
+			i, err := s.decodeAfterNetwork(ctx, it.Key(), it.Value(), it.Revision())
 			if err != nil {
 				return err
 			}
@@ -60,7 +60,7 @@ func (s *Service) EachOf(
 			if err != nil {
 				return err
 			}
-			i, err := s.listed(ctx, row, val.Data, val.Revision)
+			i, err := s.decodeAfterNetwork(ctx, row, val.Data, val.Revision)
 			if err != nil {
 				return err
 			}
@@ -77,9 +77,9 @@ func (s *Service) EachOf(
 	return controlstore.Failed("compute.EachOf", err)
 }
 
-// listed decodes an instance row, after waiting for the in-memory network state to catch up with the row's revision.
-// Otherwise a stopped instance could still show its public address.
-func (s *Service) listed(ctx context.Context, key, value []byte, rev kv.Index) (*records.Instance, error) {
+// decodeAfterNetwork decodes an instance row, after waiting for the in-memory network state to catch up with the row's
+// revision. Otherwise a stopped instance could still show its public address.
+func (s *Service) decodeAfterNetwork(ctx context.Context, key, value []byte, rev kv.Index) (*records.Instance, error) {
 	if err := s.store.Network().Await(ctx, rev); err != nil {
 		return nil, err
 	}

@@ -81,7 +81,7 @@ func (s *Service) indexedInstances(v kv.View, account, name, value string) ([]st
 	if err != nil || len(interfaces) > fewMatches {
 		return nil, false
 	}
-	return nets.Holders(interfaces...), true
+	return nets.AttachedInstances(interfaces...), true
 }
 
 // attachedVolumes returns the candidates for one value of the filter attachment.instance-id.

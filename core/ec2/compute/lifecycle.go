@@ -33,12 +33,12 @@ func (s *Service) Start(ctx context.Context, who iam.Principal, ids []string) ([
 				return false, err
 			}
 		}
-		return true, s.provide(tx, i)
+		return true, s.allocateForStart(tx, i)
 	})
 }
 
-// provide assigns a host, public addresses and bandwidth to a starting instance.
-func (s *Service) provide(tx *records.Tx, i *records.Instance) error {
+// allocateForStart assigns a host, public addresses and bandwidth to a starting instance.
+func (s *Service) allocateForStart(tx *records.Tx, i *records.Instance) error {
 	if err := placement.PlaceStart(tx, i); err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func TestNoProtectionEndsByAClockInDoubt(t *testing.T) {
 
 	c.clock.Ahead.Store(int64(400 * 24 * time.Hour))
 	for _, doubt := range []bool{true, false} {
-		c.clock.InDoubt.Store(doubt)
+		c.clock.Untrusted.Store(doubt)
 		for what, err := range map[string]error{
 			"UnlockSnapshot": s.Snapshots.UnlockSnapshot(ctx, account, p.ID),
 			"DeleteSnapshot": s.Snapshots.DeleteSnapshot(ctx, account, p.ID),

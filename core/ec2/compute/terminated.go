@@ -20,7 +20,7 @@ const (
 // ForgetTerminated removes the rows of the instances that were terminated longer ago than Config.Visible.
 func (s *Service) ForgetTerminated(ctx context.Context) error {
 	now := s.store.Time()
-	if now.Doubt != nil {
+	if now.Untrusted != nil {
 		return nil
 	}
 	for {

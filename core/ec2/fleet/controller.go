@@ -20,8 +20,8 @@ import (
 const (
 	// retention is how long a fleet is shown after it has ended and its last instance is terminated.
 	retention = time.Hour
-	// shortLife is the age below which an instance that shuts down unexpectedly counts as a failed launch.
-	shortLife = time.Minute
+	// minHealthyLifetime is the age below which an instance that shuts down unexpectedly counts as a failed launch.
+	minHealthyLifetime = time.Minute
 	// An instance is unhealthy when a status check has failed for unhealthyAfter. Fleets check every healthInterval.
 	unhealthyAfter = 2 * time.Minute
 	healthInterval = 30 * time.Second
@@ -98,8 +98,8 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 	wait := f.nextReview()
 	// Expiration of the fleet or its record is paused during clock skew, so check again soon.
 	ends := f.End != "" && len(f.Members) == 0 || f.End == "" && !f.ValidUntil.IsZero()
-	if ends && doubtful && (wait == 0 || wait > controller.DoubtPause) {
-		wait = controller.DoubtPause
+	if ends && doubtful && (wait == 0 || wait > controller.ClockSkewRetry) {
+		wait = controller.ClockSkewRetry
 	}
 	return controller.Result{AgainAfter: wait}, nil
 }
@@ -150,13 +150,13 @@ func (s *Service) review(ctx context.Context, tx *records.Tx, f *Fleet) error {
 			return err
 		}
 	case f.Maintain && f.mayAct():
-		return s.shrink(ctx, tx, f, f.whyUnwanted())
+		return s.shrink(ctx, tx, f, f.terminationReason())
 	}
 	return nil
 }
 
-// whyUnwanted returns a function that gives the reason to terminate a member, or "".
-func (f *Fleet) whyUnwanted() func(*Member) string {
+// terminationReason returns a function that gives the reason to terminate a member, or "".
+func (f *Fleet) terminationReason() func(*Member) string {
 	hasExcess := !f.KeepExcess && min(f.Missing(false), f.Missing(true)) < 0
 	return func(m *Member) string {
 		switch {
@@ -216,7 +216,7 @@ func (f *Fleet) observeMember(tx *records.Tx, m *Member, i *records.Instance) er
 	if m.Leaving && !before.Leaving {
 		f.log(Event{Type: InstanceChange, SubType: "terminated", Instance: m.ID, Message: i.Reason.Message})
 	}
-	early := !i.HasRun || f.Maintain && tx.Now.Sub(records.Time(i.Created)) < shortLife
+	early := !i.HasRun || f.Maintain && tx.Now.Sub(records.Time(i.Created)) < minHealthyLifetime
 	if (m.Leaving || m.Unhealthy) && early && !m.Failed && i.Reason.Code != records.ReasonUserShutdown {
 		m.Failed = true
 		f.fail(Problem{i.Reason.Code, "The instance " + m.ID + " ended at its launch. " + i.Reason.Message})

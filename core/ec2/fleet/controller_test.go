@@ -66,7 +66,7 @@ func TestFleetActsOnlyWhileItIsValid(t *testing.T) {
 func TestFleetDoesNotExpireByAClockInDoubt(t *testing.T) {
 	f := new(Fleet)
 	f.ValidUntil = time.Now().Add(-time.Hour)
-	tx := &records.Tx{Now: time.Now(), Clock: kv.Time{Doubt: errors.New("has jumped")}}
+	tx := &records.Tx{Now: time.Now(), Clock: kv.Time{Untrusted: errors.New("has jumped")}}
 	if err := new(Service).review(t.Context(), tx, f); err != nil || f.End != "" {
 		t.Errorf("the review returned %v and has left the fleet %q, want it active", err, f.End)
 	}

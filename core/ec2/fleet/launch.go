@@ -142,7 +142,7 @@ func (s *Service) RecordSpot(tx *records.Tx, l *launch.Launch, made []*records.I
 	config := configuration{Spec: spec}
 	if l.Input.Spot.Persistent {
 		spec.Maintain = true
-		spec.Templates = []launch.FleetTemplate{l.Again()}
+		spec.Templates = []launch.FleetTemplate{l.AsFleetTemplate()}
 		config = configure(l.Request.Caller, spec)
 	}
 	all := make([]*Fleet, len(made))

@@ -17,7 +17,7 @@ func (s *Service) accessLogPrincipal(f *File) iam.Principal {
 		return who
 	}
 	who.Service, who.UserID = policy.AccessLogService, policy.AccessLogService
-	who.Facts.(iam.RequestKeys)["aws:sourcearn"] = []string{
+	who.ContextKeys.(iam.RequestKeys)["aws:sourcearn"] = []string{
 		"arn:aws:elasticloadbalancing:" + s.Region + ":" + f.Account + ":loadbalancer/" + f.Balancer,
 	}
 	return who

@@ -60,7 +60,7 @@ func (s *Service) Create(
 	}
 	l := &network.FlowLog{ID: "fl-0", Account: who.AccountID, Settings: spec.FlowLogSettings}
 	bucket, _ := location(l)
-	switch err := s.permit(ctx, who, l); {
+	switch err := s.ensureBucketAccess(ctx, who, l); {
 	case err == nil:
 		return s.Network.CreateFlowLogs(ctx, who.AccountID, spec)
 	case !isRefusal(err):
@@ -100,15 +100,15 @@ func (s *Service) sourceARN(account string) string {
 
 // principal returns the delivery service as it acts for an account.
 func (s *Service) principal(account string) iam.Principal {
-	return iam.Principal{Service: deliveryService, UserID: deliveryService, Facts: iam.RequestKeys{
+	return iam.Principal{Service: deliveryService, UserID: deliveryService, ContextKeys: iam.RequestKeys{
 		"aws:sourceaccount": {account}, "aws:sourcearn": {s.sourceARN(account)}, "aws:requestedregion": {s.Region},
 		"aws:securetransport": {"true"}, "s3:x-amz-acl": {cannedACL}, "s3:objectcreationoperation": {"true"},
 	}}
 }
 
-// permit ensures that the delivery service may write to a flow log's bucket. If access is implicitly denied, it adds a
-// bucket policy statement on behalf of who.
-func (s *Service) permit(ctx context.Context, who iam.Principal, l *network.FlowLog) error {
+// ensureBucketAccess ensures that the delivery service may write to a flow log's bucket. If access is implicitly
+// denied, it adds a bucket policy statement on behalf of who.
+func (s *Service) ensureBucketAccess(ctx context.Context, who iam.Principal, l *network.FlowLog) error {
 	bucket, prefix := location(l)
 	err := s.Objects.MayPut(ctx, s.principal(l.Account), bucket, key(l, s.Region, time.Now()))
 	if denial := iam.DenialOf(err); denial == nil || denial.Explicit {

@@ -46,8 +46,8 @@ type finished struct {
 	start time.Time
 }
 
-// lose notes that records from since onward were dropped.
-func (s *stream) lose(since time.Time) {
+// markGap notes that records from since onward were dropped.
+func (s *stream) markGap(since time.Time) {
 	if s.lostSince.IsZero() || since.Before(s.lostSince) {
 		s.lostSince = since
 	}
@@ -140,7 +140,7 @@ func trafficPath(n *netfw.Network, from *netfw.Subnet, f *netfw.Flow) int {
 // add appends a record to the stream's open file, or drops it if the account has reached its memory limit.
 func (p *spool) add(s *stream, r *Record) {
 	if p.isFull(s) {
-		s.lose(r.Start)
+		s.markGap(r.Start)
 		return
 	}
 	s.end = r.End
@@ -198,7 +198,7 @@ func (p *spool) deliverFiles(ctx context.Context, s *stream) error {
 		if stored, err := p.cfg.Deliver(ctx, &f.File); err != nil {
 			return fmt.Errorf("%s: %w", f.FlowLog, err)
 		} else if !stored {
-			s.lose(f.start)
+			s.markGap(f.start)
 		}
 		p.charge(s, -len(f.Body)-fileOverhead)
 	}

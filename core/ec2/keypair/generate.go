@@ -31,16 +31,16 @@ const (
 
 const rsaBits = 2048
 
-// made is a generated key pair with its private key.
-type made struct {
+// generated is a generated key pair with its private key.
+type generated struct {
 	kind    string
 	private crypto.Signer
 	public  ssh.PublicKey
 	pkcs8   []byte
 }
 
-func generate(kind string) (made, error) {
-	m := made{kind: kind}
+func generate(kind string) (generated, error) {
+	m := generated{kind: kind}
 	var err error
 	switch kind {
 	case RSA:
@@ -59,7 +59,7 @@ func generate(kind string) (made, error) {
 	return m, errs.Wrap("keypair.generate", errs.Internal, err)
 }
 
-func (m *made) encode(f Format, comment string) (string, error) {
+func (m *generated) encode(f Format, comment string) (string, error) {
 	if f == PPK {
 		return m.ppk(comment)
 	}
@@ -75,7 +75,7 @@ func (m *made) encode(f Format, comment string) (string, error) {
 }
 
 // fingerprint returns the fingerprint of a generated key pair.
-func (m *made) fingerprint() string {
+func (m *generated) fingerprint() string {
 	if m.kind == ED25519 {
 		return openSSHFingerprint(m.public)
 	}

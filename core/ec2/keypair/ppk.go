@@ -18,7 +18,7 @@ import (
 )
 
 // ppk returns the private key in version 3 of PuTTY's format, without a passphrase.
-func (m *made) ppk(comment string) (string, error) {
+func (m *generated) ppk(comment string) (string, error) {
 	var private []byte
 	switch key := m.private.(type) {
 	case *rsa.PrivateKey:

@@ -27,7 +27,7 @@ func (s *Service) Create(
 		return Pair{}, "", err
 	}
 	// Check the name before generating the key, which takes time.
-	if err := s.free(ctx, account, name); err != nil {
+	if err := s.checkNameFree(ctx, account, name); err != nil {
 		return Pair{}, "", err
 	}
 	made, err := generate(kind)
@@ -81,7 +81,7 @@ func duplicate(name string) error {
 	return errs.New(errs.Exists, Duplicate, "The keypair '%s' already exists.", name).On(name)
 }
 
-func (s *Service) free(ctx context.Context, account, name string) error {
+func (s *Service) checkNameFree(ctx context.Context, account, name string) error {
 	_, err := s.store.KV.Get(ctx, kv.Control, nameRow(account, name))
 	switch {
 	case errors.Is(err, kv.ErrNotFound):

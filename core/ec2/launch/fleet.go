@@ -86,7 +86,7 @@ func (s *Service) fill(ctx context.Context, r FleetRequest, fleet *Fleet, choice
 			made := choice.Weight * float64(len(result.Instances))
 			launches, wanted, minimum = launches+1, wanted-made, 0
 			inPool[choice.Pool] += made
-		case endsFleet(err) && !slices.ContainsFunc(fleet.Attempts, func(a Attempt) bool { return a.Err == nil }):
+		case failsWholeFleet(err) && !slices.ContainsFunc(fleet.Attempts, func(a Attempt) bool { return a.Err == nil }):
 			return err
 		default:
 			left = choice.RemoveFrom(left)
@@ -96,8 +96,8 @@ func (s *Service) fill(ctx context.Context, r FleetRequest, fleet *Fleet, choice
 	return nil
 }
 
-// endsFleet reports whether an error concerns the whole request and not one choice.
-func endsFleet(err error) bool {
+// failsWholeFleet reports whether an error concerns the whole request and not one choice.
+func failsWholeFleet(err error) bool {
 	switch reason := errs.ReasonOf(err); reason {
 	case "AccessDenied", "UnauthorizedOperation", "InternalError", "Unavailable", "IdempotentParameterMismatch":
 		return true

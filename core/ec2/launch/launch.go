@@ -89,13 +89,13 @@ func (s *Service) Run(ctx context.Context, r Request) (Result, error) {
 	l, invalid := s.Resolve(ctx, r)
 	result, err := s.run(ctx, r, l, invalid)
 	if call != nil {
-		call.End(l.members(), result.members(), err)
+		call.End(l.auditFields(), result.auditFields(), err)
 	}
 	return result, err
 }
 
-// members returns the request parameters for the audit record of a launch by a service.
-func (l *Launch) members() map[string]any {
+// auditFields returns the request parameters for the audit record of a launch by a service.
+func (l *Launch) auditFields() map[string]any {
 	m := map[string]any{"MinCount": l.Input.Min, "MaxCount": l.Input.Max}
 	for name, value := range map[string]string{
 		"ImageId": l.Input.Image, "InstanceType": l.Input.Type, "KeyName": l.Input.Key, "RequesterId": l.Request.Owner,
@@ -109,8 +109,8 @@ func (l *Launch) members() map[string]any {
 	return m
 }
 
-// members returns the response elements for the audit record.
-func (r Result) members() map[string]any {
+// auditFields returns the response elements for the audit record.
+func (r Result) auditFields() map[string]any {
 	if r.Reservation == nil {
 		return nil
 	}

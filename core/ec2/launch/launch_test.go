@@ -259,7 +259,7 @@ func (r *region) execute(t *testing.T, d *datadriven.TestData) string {
 			}
 		}
 		result, err := r.service.Run(ctx, request)
-		if request.Token.Given() {
+		if request.Token.IsSet() {
 			result.InstanceTags = nil // they are the tags of this request, also if it is a retry
 		}
 		return describeResult(result, err)

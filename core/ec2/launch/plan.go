@@ -52,8 +52,8 @@ func SingleLaunch(p Parameters) FleetTemplate {
 	return FleetTemplate{Specification: p.Take("LaunchTemplate"), Overrides: []Parameters{p}}
 }
 
-// Again returns a FleetTemplate that repeats the launch, with the same launch template.
-func (l *Launch) Again() FleetTemplate {
+// AsFleetTemplate returns a FleetTemplate that repeats the launch, with the same launch template.
+func (l *Launch) AsFleetTemplate() FleetTemplate {
 	t := SingleLaunch(l.Request.Parameters)
 	if t.Name() != "" {
 		t.ID = l.templates[0]

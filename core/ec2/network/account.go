@@ -245,9 +245,9 @@ func (a *Account) GroupIDs(vpc string) []string {
 	return slices.Collect(st.inVPC.groups.ids(vpc))
 }
 
-// Holders returns the ids of the instances that the given interfaces are attached to. It may return an id several
-// times.
-func (a *Account) Holders(interfaces ...string) []string {
+// AttachedInstances returns the ids of the instances that the given interfaces are attached to. It may return an id
+// several times.
+func (a *Account) AttachedInstances(interfaces ...string) []string {
 	all := make([]string, 0, len(interfaces))
 	for _, id := range interfaces {
 		if nic := a.Interface(id); nic != nil && nic.Attachment != nil {

@@ -82,7 +82,7 @@ func TestEachReadLoadsItsAccountAtMostOnce(t *testing.T) {
 		"in group":    func(s *Service) any { return s.of(alice).InterfaceIDs(InGroup, nic.Groups[0]) },
 		"in subnet":   func(s *Service) any { return s.of(alice).InterfaceIDs(InSubnet, nic.Subnet) },
 		"in VPC":      func(s *Service) any { return s.of(alice).InterfaceIDs(InVPC, nic.VPC) },
-		"holders":     func(s *Service) any { return s.of(alice).Holders(nic.ID) },
+		"holders":     func(s *Service) any { return s.of(alice).AttachedInstances(nic.ID) },
 		"free": func(s *Service) any {
 			return s.of(alice).FreeAddresses(must(find(s, nic.Subnet,
 				subnetTable)))

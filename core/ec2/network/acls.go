@@ -55,7 +55,7 @@ func (s *Service) DeleteACL(ctx context.Context, account, id string) error {
 		if st.withACL.count(id) > 0 {
 			return dependency(id, "networkAcl")
 		}
-		tx.unused(id)
+		tx.requireUnused(id)
 		drop(tx, st.acls, id)
 		tx.use(a.VPC, -1)
 		tx.count(quotaOf(a.VPC, quotaACLs), -1)

@@ -141,7 +141,7 @@ func (st *state) countersOf(account string) (names []string) {
 		}
 	}
 	for _, id := range st.vpcs.byAccount[account] {
-		used = append(used, id, mappedIn(id))
+		used = append(used, id, publicCounter(id))
 		for _, what := range quotasOfVPC() {
 			names = append(names, quotaOf(id, what))
 		}

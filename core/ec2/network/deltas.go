@@ -40,8 +40,8 @@ func (st *state) classify(ev kv.Event) (replaced []string, further bool) {
 	return replaced, further
 }
 
-// note appends a version with its result from classify. If further is set, it resets the journal.
-func (j *journal) note(version uint64, replaced []string, further bool) {
+// record appends a version with its result from classify. If further is set, it resets the journal.
+func (j *journal) record(version uint64, replaced []string, further bool) {
 	if j.entries = append(j.entries, replaced); further {
 		*j = journal{base: version}
 	} else if len(j.entries) > maxJournal {

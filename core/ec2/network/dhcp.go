@@ -47,7 +47,8 @@ func (s *Service) CreateDHCPOptions(
 	var set *DHCPOptions
 	err := s.change(ctx, "network.CreateDHCPOptions", account, func(tx *Tx) error {
 		st := tx.state()
-		if err := tx.quota(account, quotaDHCP, st.customDHCP(account), s.limit.DHCPOptions, "DhcpOptionsLimitExceeded",
+		if err := tx.quota(account, quotaDHCP, st.countCustomDHCP(account), s.limit.DHCPOptions,
+			"DhcpOptionsLimitExceeded",
 			"The maximum number of DHCP option sets has been reached."); err != nil {
 			return err
 		}
@@ -59,7 +60,7 @@ func (s *Service) CreateDHCPOptions(
 	return set, err
 }
 
-func (st *state) customDHCP(account string) int {
+func (st *state) countCustomDHCP(account string) int {
 	n := 0
 	for _, o := range recordsOf(st.dhcps, account) {
 		if !o.Default {
@@ -127,7 +128,7 @@ func (s *Service) DeleteDHCPOptions(ctx context.Context, account, id string) err
 		if st.withDHCP.count(id) > 0 {
 			return dependency(id, "dhcpOptions")
 		}
-		tx.unused(id)
+		tx.requireUnused(id)
 		drop(tx, st.dhcps, id)
 		if !o.Default {
 			tx.count(quotaOf(account, quotaDHCP), -1)

@@ -92,7 +92,7 @@ func (s *Service) AssociateAddress(ctx context.Context, account string, spec Ass
 		if err != nil {
 			return err
 		}
-		nic, err := tx.associateTo(spec)
+		nic, err := tx.targetInterface(spec)
 		if err != nil {
 			return err
 		}
@@ -163,14 +163,14 @@ func (tx *Tx) requireGateway(vpc string) error {
 // mapAddress associates an Elastic IP with the address a of an interface. The caller writes the interface.
 func (tx *Tx) mapAddress(e *ElasticIP, nic *Interface, a *Address) {
 	a.Public, a.Allocation, a.Association = e.Public, e.Allocation, ids.New(ids.AddressAssociation)
-	tx.use(mappedIn(nic.VPC), 1)
+	tx.use(publicCounter(nic.VPC), 1)
 	c := *e
 	c.Association, c.Interface, c.Private = a.Association, nic.ID, a.Private
 	update(tx, tx.state().elasticIPs, c.Allocation, &c)
 }
 
-// associateTo returns the interface that spec refers to.
-func (tx *Tx) associateTo(spec AssociateSpec) (*Interface, error) {
+// targetInterface returns the interface that spec refers to.
+func (tx *Tx) targetInterface(spec AssociateSpec) (*Interface, error) {
 	if spec.Interface != "" {
 		return tx.ownInterface(spec.Interface)
 	}

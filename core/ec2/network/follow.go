@@ -62,7 +62,7 @@ func (s *Service) apply(ev kv.Event) {
 	}
 	s.applied(ev.Index, changed)
 	if changed {
-		s.mu.journal.note(s.mu.version, replaced, further)
+		s.mu.journal.record(s.mu.version, replaced, further)
 	}
 }
 

@@ -71,11 +71,11 @@ func (s *Service) DetachGateway(ctx context.Context, account, id, vpc string) er
 			return errs.New(errs.Invalid, GatewayNotAttached, "resource %s is not attached to network %s", id,
 				vpc).On(id)
 		}
-		if st.mapped(vpc) {
+		if st.hasPublicAddress(vpc) {
 			return fail(DependencyViolation, "Network %s has some mapped public address(es). "+
 				"Please unmap those public address(es) before detaching the gateway.", vpc).On(vpc)
 		}
-		tx.limit(usersOf(mappedIn(vpc)), 0)
+		tx.limit(usersOf(publicCounter(vpc)), 0)
 		c := *gw
 		c.VPC = ""
 		update(tx, st.gateways, id, &c)
@@ -84,8 +84,8 @@ func (s *Service) DetachGateway(ctx context.Context, account, id, vpc string) er
 	})
 }
 
-// mapped reports whether an interface in the VPC has a public address.
-func (st *state) mapped(vpc string) bool {
+// hasPublicAddress reports whether an interface in the VPC has a public address.
+func (st *state) hasPublicAddress(vpc string) bool {
 	for _, k := range st.nics.inVPC.of(vpc).slots {
 		for _, a := range st.nics.record(k).Addresses {
 			if a.Public.IsValid() {

@@ -20,14 +20,14 @@ type GroupSpec struct {
 
 func (spec *GroupSpec) check() error {
 	switch {
-	case spec.Name == "" || !describable(spec.Name) || strings.TrimSpace(spec.Name) == "":
+	case spec.Name == "" || !validDescription(spec.Name) || strings.TrimSpace(spec.Name) == "":
 		return invalid("Invalid security group name '%.255s'. Valid names are non-empty strings less than 256 "+
 			"characters from the following set: a-zA-Z0-9. %s", spec.Name, descriptionRunes[1:])
 	case strings.HasPrefix(spec.Name, "sg-"):
 		return invalid("Group names may not be in the format sg-*")
 	case strings.EqualFold(spec.Name, defaultGroupName):
 		return errs.New(errs.Invalid, GroupReserved, "The security group name 'default' is reserved").On(spec.Name)
-	case spec.Description == "" || !describable(spec.Description):
+	case spec.Description == "" || !validDescription(spec.Description):
 		return invalid("Invalid security group description. Valid descriptions are strings less than 256 characters "+
 			"from the following set:  a-zA-Z0-9. %s", descriptionRunes[1:])
 	}
@@ -124,7 +124,7 @@ func (s *Service) DeleteGroup(ctx context.Context, account, id string) error {
 		if st.nics.inGroup.count(id) > 0 || st.referrers.count(id) > 0 {
 			return errs.New(errs.Conflict, DependencyViolation, "resource %s has a dependent object", id).On(id)
 		}
-		tx.unused(id)
+		tx.requireUnused(id)
 		tx.use(g.VPC, -1)
 		tx.count(quotaOf(g.VPC, quotaGroups), -1)
 		tx.dropGroup(g)
@@ -333,8 +333,9 @@ type RuleDescription struct {
 	Description string
 }
 
-// DescribeRules changes the descriptions of rules of one direction. The rules are given by their content or by id.
-func (s *Service) DescribeRules(
+// SetRuleDescriptions changes the descriptions of rules of one direction. The rules are given by their content or by
+// id.
+func (s *Service) SetRuleDescriptions(
 	ctx context.Context, account, id string, egress bool, specs []RuleSpec, byID []RuleDescription,
 ) error {
 	return changeRules(ctx, s, "network.DescribeRules", account, id, specs, func(tx *Tx) error {
@@ -363,7 +364,7 @@ func (s *Service) DescribeRules(
 			if rules[at].Egress != egress {
 				return ids.NotFound(ids.SecurityGroupRule, d.Rule)
 			}
-			if !describable(d.Description) {
+			if !validDescription(d.Description) {
 				return invalid("Invalid rule description. Valid descriptions are strings less than 256 characters "+
 					"from the following set:  a-zA-Z0-9. %s", descriptionRunes[1:])
 			}

@@ -174,10 +174,10 @@ func TestRulesAreAuthorizedModifiedAndRevoked(t *testing.T) {
 	// Descriptions can be set by a rule's content and by its id.
 	spec := tcp(5433, 5433, "10.0.0.0/8")
 	spec.Description = new("moved")
-	testutil.Must(t, s.DescribeRules(ctx, alice, db.ID, false, []RuleSpec{spec}, nil))
-	testutil.Must(t, s.DescribeRules(ctx, alice, db.ID, false, nil, []RuleDescription{{rules[1].ID, "esp"}}))
-	refused(t, s.DescribeRules(ctx, alice, db.ID, true, []RuleSpec{spec}, nil), PermissionNotFound)
-	refused(t, s.DescribeRules(ctx, alice, db.ID, true, nil, []RuleDescription{{rules[1].ID, "esp"}}),
+	testutil.Must(t, s.SetRuleDescriptions(ctx, alice, db.ID, false, []RuleSpec{spec}, nil))
+	testutil.Must(t, s.SetRuleDescriptions(ctx, alice, db.ID, false, nil, []RuleDescription{{rules[1].ID, "esp"}}))
+	refused(t, s.SetRuleDescriptions(ctx, alice, db.ID, true, []RuleSpec{spec}, nil), PermissionNotFound)
+	refused(t, s.SetRuleDescriptions(ctx, alice, db.ID, true, nil, []RuleDescription{{rules[1].ID, "esp"}}),
 		"InvalidSecurityGroupRuleId.NotFound")
 	for _, r := range must(s.AnyGroup(db.ID)).Rules {
 		if want := map[string]string{rules[0].ID: "moved", rules[1].ID: "esp"}[r.ID]; r.Description != want {

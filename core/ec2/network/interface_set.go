@@ -298,7 +298,7 @@ func (s *interfaceSet) records(slots []slot) []*Interface {
 	return all
 }
 
-func (s *interfaceSet) lookUp(id string) versioned[Interface] {
+func (s *interfaceSet) lookup(id string) versioned[Interface] {
 	if k := s.find(id); k != 0 {
 		return versioned[Interface]{s.record(k), s.entries.at(k).rev}
 	}

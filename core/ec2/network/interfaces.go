@@ -257,7 +257,7 @@ func (tx *Tx) takeAutoPublic(nic *Interface) error {
 		return err
 	}
 	nic.Addresses[0].Public = a
-	tx.use(mappedIn(nic.VPC), 1)
+	tx.use(publicCounter(nic.VPC), 1)
 	return nil
 }
 
@@ -278,11 +278,11 @@ func (tx *Tx) dropPublic(nic *Interface, a *Address) {
 		}
 	}
 	a.Public, a.Allocation, a.Association = netip.Addr{}, "", ""
-	tx.use(mappedIn(nic.VPC), -1)
+	tx.use(publicCounter(nic.VPC), -1)
 }
 
-// mappedIn returns the name of the counter of public addresses in a VPC.
-func mappedIn(vpc string) string { return vpc + "/public" }
+// publicCounter returns the name of the counter of public addresses in a VPC.
+func publicCounter(vpc string) string { return vpc + "/public" }
 
 // ofInstance returns the interfaces of an instance, with the changes of this transaction.
 func (tx *Tx) ofInstance(instance string) []*Interface {

@@ -214,7 +214,7 @@ func (s *Service) DisassociateSubnetIPv6(ctx context.Context, account, assoc str
 		if used {
 			return dependency(assoc, "subnet CIDR block association")
 		}
-		tx.unused(assoc)
+		tx.requireUnused(assoc)
 		c := *sub
 		c.IPv6, c.AssignIPv6, c.ResourceNameAAAA, c.DNS64 = nil, false, false, false
 		update(tx, st.subnets, c.ID, &c)

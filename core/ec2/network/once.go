@@ -17,7 +17,7 @@ func (s *Service) createIdempotent(
 	ctx context.Context, op, account string, tok idempotency.Token, decide func(*Tx) (string, error),
 ) (string, error) {
 	var id string
-	if !tok.Given() {
+	if !tok.IsSet() {
 		err := s.change(ctx, op, account, func(tx *Tx) (err error) { id, err = decide(tx); return err })
 		return id, err
 	}

@@ -30,7 +30,7 @@ func TestUnusualInterfacesAreReadAsStored(t *testing.T) {
 		want.ID = ids.New(ids.NetworkInterface)
 		change(want)
 		testutil.Must(t, set.put(want.ID, schema.Encode(want), 7))
-		if got := set.lookUp(want.ID); got.rev != 7 || !bytes.Equal(schema.Encode(got.v), schema.Encode(want)) {
+		if got := set.lookup(want.ID); got.rev != 7 || !bytes.Equal(schema.Encode(got.v), schema.Encode(want)) {
 			t.Errorf("%s: read %+v at revision %d, want %+v at 7", name, got.v, got.rev, want)
 		}
 	}

@@ -75,14 +75,14 @@ func blockTopic(block netip.Prefix) string { return share.Topic("block", block.S
 func (p Pool) appendTopic(topics []string, a netip.Addr, to *share.Routes) []string {
 	k := slices.IndexFunc(p, func(r netip.Prefix) bool { return r.Contains(a) })
 	if k < 0 { // the address is from an earlier pool
-		return append(topics, share.Everybody)
+		return append(topics, share.AllNodes)
 	}
 	block := netip.PrefixFrom(a, blockBits(p[k])).Masked()
 	topic := blockTopic(block)
 	if slices.Contains(topics, topic) {
 		return topics
 	}
-	to.Link(share.Everybody, familyTopic(block))
+	to.Link(share.AllNodes, familyTopic(block))
 	to.Link(familyTopic(block), topic)
 	return append(topics, topic)
 }
@@ -92,6 +92,6 @@ func (p Pool) appendTopic(topics []string, a netip.Addr, to *share.Routes) []str
 func RouteRelay(key []byte, block netip.Prefix, host string, to *share.Routes) {
 	to.Add(key, familyTopic(block))
 	to.Link(share.Node(host), blockTopic(block))
-	to.Cut(familyTopic(block), blockTopic(block))
-	to.Cut(share.Everybody, balancersTopic)
+	to.Suspend(familyTopic(block), blockTopic(block))
+	to.Suspend(share.AllNodes, balancersTopic)
 }

@@ -52,7 +52,7 @@ func (s *Service) DeleteRouteTable(ctx context.Context, account, id string) erro
 		if vpc.MainTable == id || st.withTable.count(id) > 0 {
 			return dependency(id, "routeTable")
 		}
-		tx.unused(id)
+		tx.requireUnused(id)
 		drop(tx, st.tables, id)
 		tx.use(t.VPC, -1)
 		tx.count(quotaOf(t.VPC, quotaTables), -1)

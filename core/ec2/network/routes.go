@@ -83,7 +83,7 @@ func (tx *Tx) setTarget(r *Route, t *RouteTable, spec RouteSpec) (vpc string, _ 
 		if err := checkID(ids.Instance, spec.Instance); err != nil && spec.Interface == "" {
 			return "", err
 		}
-		nic, err := tx.associateTo(AssociateSpec{Interface: spec.Interface, Instance: spec.Instance})
+		nic, err := tx.targetInterface(AssociateSpec{Interface: spec.Interface, Instance: spec.Instance})
 		if err != nil {
 			return "", err
 		}

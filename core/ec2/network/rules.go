@@ -42,8 +42,8 @@ const maxDescription = 255
 // descriptionRunes are the characters that descriptions may have besides letters, digits and spaces.
 const descriptionRunes = "._-:/()#,@[]+=&;{}!$*"
 
-// describable reports whether s has a valid length and character set for a description.
-func describable(s string) bool {
+// validDescription reports whether s has a valid length and character set for a description.
+func validDescription(s string) bool {
 	return len(s) <= maxDescription && strings.IndexFunc(s, func(r rune) bool {
 		return (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && r != ' ' &&
 			!strings.ContainsRune(descriptionRunes, r)
@@ -139,7 +139,7 @@ func (tx *Tx) rule(g *Group, egress bool, spec *RuleSpec) (Rule, error) {
 		return r, err
 	}
 	if d := spec.Description; d != nil {
-		if !describable(*d) {
+		if !validDescription(*d) {
 			return r, invalid("Invalid rule description. Valid descriptions are strings less than 256 characters "+
 				"from the following set:  a-zA-Z0-9. %s", descriptionRunes[1:])
 		}

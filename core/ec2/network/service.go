@@ -157,7 +157,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	s.mu = &memory{changed: make(chan struct{})}
 	s.Hosts, s.Relays = HostView{s.mu, &s.conf}, c.relays()
 	var err error
-	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{
+	s.rows, err = controlstore.LoadAndWatch(ctx, c.Store, c.Logger, controlstore.Memory{
 		Prefix: RowPrefix, What: "networks", Load: s.load, Apply: s.apply,
 	})
 	if err != nil {

@@ -235,7 +235,7 @@ func recount(t testing.TB, st *state, want map[string]int64) map[string]map[stri
 				t.Errorf("%s has %s of %v", id, a.Private, sub)
 			}
 			if a.Public.IsValid() {
-				want[usersOf(mappedIn(r.v.VPC))]++
+				want[usersOf(publicCounter(r.v.VPC))]++
 				if a.Allocation == "" {
 					claim("public", a.Public.String(), id)
 				} else if e := st.elasticIPs.get(a.Allocation); e == nil || e.Interface != id ||

@@ -49,7 +49,7 @@ func shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules 
 			to.Link(share.Node(field("h")), MemberTopic(field("v")))
 		case tagFrontend: // the name of a load balancer resolves in all VPCs
 			to.Add(key, vpcTopic(field("v")), balancersTopic)
-			to.Link(share.Everybody, balancersTopic)
+			to.Link(share.AllNodes, balancersTopic)
 			var f Frontend
 			err := schema.Decode(value, &f)
 			for _, host := range f.Hosts() {
@@ -87,7 +87,7 @@ func (p Pool) routeInterface(key, value []byte, to *share.Routes, instanceRow fu
 		topics = p.appendTopic(topics, a, to)
 	}
 	if len(topics) > 1 {
-		to.Link(share.Everybody, AllHostsTopic)
+		to.Link(share.AllNodes, AllHostsTopic)
 	} else if nic.Balancer != "" || nic.NATGateway != "" || nic.Attachment != nil && nic.Attachment.DeviceIndex != 0 {
 		to.Link(topics[0], AllHostsTopic)
 	}

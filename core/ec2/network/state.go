@@ -89,7 +89,7 @@ func newState() *state {
 	st.interfaces = newTable[Interface](st, ids.NetworkInterface, tagInterface, func(i *Interface) string {
 		return i.Account
 	}, nil, nil)
-	st.interfaces.external, st.byTag[tagInterface] = st.nics.lookUp, st.nics
+	st.interfaces.external, st.byTag[tagInterface] = st.nics.lookup, st.nics
 	st.tables = newTable[RouteTable](st, ids.RouteTable, tagTable, func(t *RouteTable) string {
 		return t.Account
 	}, st.linkTable, st.unlinkTable)

@@ -145,11 +145,11 @@ func (s *Service) DeleteSubnet(ctx context.Context, account, id string) error {
 		if st.nics.inSubnet.count(id) > 0 || tx.hasRouteInto(sub.VPC, sub.CIDR, sub.ipv6Block()) {
 			return dependency(id, "subnet")
 		}
-		tx.unused(id)
+		tx.requireUnused(id)
 		drop(tx, st.subnets, id)
 		tx.dropFlowLogsOf(id)
 		if sub.IPv6 != nil {
-			tx.unused(sub.IPv6.ID)
+			tx.requireUnused(sub.IPv6.ID)
 		}
 		for reservation := range st.reservedIn.ids(id) {
 			drop(tx, st.reservations, reservation)

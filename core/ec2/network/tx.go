@@ -183,15 +183,15 @@ func (tx *Tx) counter(name string) *txCounter {
 // called require.
 func (tx *Tx) use(id string, n int64) { tx.count(usersOf(id), n) }
 
-// unused makes the commit fail if a resource has users, and deletes its counter. It is for resources that are being
-// deleted.
-func (tx *Tx) unused(id string) {
+// requireUnused makes the commit fail if a resource has users, and deletes its counter. It is for resources that are
+// being deleted.
+func (tx *Tx) requireUnused(id string) {
 	tx.limit(usersOf(id), 0)
 	tx.counter(usersOf(id)).gone = true
 }
 
-// forget deletes a counter, together with the resource that it belongs to.
-func (tx *Tx) forget(name string) { tx.counter(name).gone = true }
+// dropCounter deletes a counter, together with the resource that it belongs to.
+func (tx *Tx) dropCounter(name string) { tx.counter(name).gone = true }
 
 // Flush adds the conditions and rows of the network to the batch. Call it once, after all other calls.
 func (tx *Tx) Flush() {

@@ -112,7 +112,7 @@ func (s *Service) DeleteVPC(ctx context.Context, account, id string) error {
 			in.tables.count(id) > 1 || in.acls.count(id) > 1 || st.hasConnections(vpc) {
 			return dependency(id, "vpc")
 		}
-		tx.unused(id)
+		tx.requireUnused(id)
 		drop(tx, st.vpcs, id)
 		tx.dropFlowLogsOf(id)
 		for _, block := range vpc.IPv6 {
@@ -125,13 +125,13 @@ func (s *Service) DeleteVPC(ctx context.Context, account, id string) error {
 			tx.dropGroup(g)
 		}
 		for _, createdID := range []string{vpc.MainTable, vpc.DefaultACL, vpc.DefaultGroup} {
-			tx.forget(usersOf(createdID))
+			tx.dropCounter(usersOf(createdID))
 			tx.untag(createdID)
 		}
 		for _, what := range quotasOfVPC() {
-			tx.forget(quotaOf(id, what))
+			tx.dropCounter(quotaOf(id, what))
 		}
-		tx.forget(usersOf(mappedIn(id)))
+		tx.dropCounter(usersOf(publicCounter(id)))
 		tx.count(quotaOf(account, quotaVPCs), -1)
 		tx.untag(id)
 		if vpc.Default {

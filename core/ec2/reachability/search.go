@@ -58,7 +58,7 @@ func (s *Service) newSearch(ctx context.Context, account string, q *Query) (_ *s
 				i, err := s.cfg.Instance(ctx, account, id)
 				running[id] = err == nil && i.State == records.Running
 				if errs.KindOf(err) != errs.NotFound {
-					x.unread = cmp.Or(x.unread, err)
+					x.readErr = cmp.Or(x.readErr, err)
 				}
 			}
 			return running[id]
@@ -137,7 +137,7 @@ func (s *search) run(ctx context.Context) (Outcome, error) {
 			h.Src, h.Dst = from.addr, to.addr
 			for _, s.guest = range []Guest{Forwards, Masquerades} {
 				o := s.attempt(Packet{from.iface, h})
-				if err := cmp.Or(s.unread, ctx.Err()); err != nil || o.Found {
+				if err := cmp.Or(s.readErr, ctx.Err()); err != nil || o.Found {
 					return o, err
 				}
 				if work == 0 || o.hops() > best.hops() {

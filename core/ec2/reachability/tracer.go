@@ -43,7 +43,7 @@ type Tracer struct {
 	vpcs map[string]*vpc
 	only string // if set, the only VPC that may be read
 
-	unread error // the first failure to read a record, which makes the results worthless
+	readErr error // the first failure to read a record, which makes the results worthless
 }
 
 // New returns a Tracer.
@@ -78,7 +78,7 @@ func (t *Tracer) vpc(id string) *vpc {
 		v, err = t.readVPC(record)
 		t.vpcs[id] = v
 	}
-	t.unread = cmp.Or(t.unread, err)
+	t.readErr = cmp.Or(t.readErr, err)
 	return v
 }
 
@@ -98,7 +98,7 @@ func (t *Tracer) readVPC(record *network.VPC) (*vpc, error) {
 // vpcAt returns the id of the VPC that has a public address, or "".
 func (t *Tracer) vpcAt(a netip.Addr) string {
 	id, err := t.cfg.Network.VPCAt(a)
-	t.unread = cmp.Or(t.unread, err)
+	t.readErr = cmp.Or(t.readErr, err)
 	return id
 }
 
@@ -144,7 +144,7 @@ func find[T any](m map[netip.Addr]T, a netip.Addr) T {
 
 func (t *Tracer) nic(id string) *nic {
 	record, err := t.cfg.Network.AnyInterface(id)
-	t.unread = cmp.Or(t.unread, err)
+	t.readErr = cmp.Or(t.readErr, err)
 	if record != nil && t.vpc(record.VPC) != nil {
 		return t.vpc(record.VPC).byID[id]
 	}

@@ -21,14 +21,14 @@ type walk struct {
 	header    Header
 	path      Path
 	reply     bool
-	forwarded map[sighting]bool   // packets already forwarded in this direction, to detect loops
-	tracked   map[sighting]bool   // simulated connection tracking entries
-	before    map[sighting]Header // original headers of source-NATed packets
+	forwarded map[packetAt]bool   // packets already forwarded in this direction, to detect loops
+	tracked   map[packetAt]bool   // simulated connection tracking entries
+	before    map[packetAt]Header // original headers of source-NATed packets
 	respond   func()              // sends the reply from where the packet has ended; nil if nothing responds
 }
 
-// sighting is a packet at an interface.
-type sighting struct {
+// packetAt is a packet at an interface.
+type packetAt struct {
 	at       *nic
 	src, dst netip.Addr
 }
@@ -53,8 +53,8 @@ func (t *Tracer) trace(h Header, origin End, id string, first func(*walk)) (r Re
 	if !h.hasPorts() {
 		h.SrcPorts, h.DstPorts = Port(0), Port(0)
 	}
-	w := &walk{Tracer: t, header: h, forwarded: map[sighting]bool{}, tracked: map[sighting]bool{},
-		before: map[sighting]Header{}}
+	w := &walk{Tracer: t, header: h, forwarded: map[packetAt]bool{}, tracked: map[packetAt]bool{},
+		before: map[packetAt]Header{}}
 	// For ICMP, connection tracking lets only request types start a connection.
 	replyType, request := map[[2]int]int{{netfw.ICMP, 8}: 0, {netfw.ICMP, 13}: 14, {netfw.ICMP, 15}: 16,
 		{netfw.ICMP, 17}: 18, {netfw.ICMPv6, 128}: 129, {netfw.ICMPv6, 139}: 140}[[2]int{h.Protocol, h.ICMPType}]
@@ -69,7 +69,7 @@ func (t *Tracer) trace(h Header, origin End, id string, first func(*walk)) (r Re
 	}
 	got := w.header
 	w.header = Header{got.Protocol, got.Dst, got.Src, got.DstPorts, got.SrcPorts, replyType, got.ICMPCode}
-	w.path, w.reply, w.forwarded = Path{}, true, map[sighting]bool{}
+	w.path, w.reply, w.forwarded = Path{}, true, map[packetAt]bool{}
 	w.respond()
 	if p := &w.path; p.End != Dropped &&
 		(p.End != origin || id != "" && p.Last.ID != id || w.header.Src != h.Dst || w.header.Dst != h.Src) {
@@ -102,9 +102,9 @@ func (w *walk) drop(code string, hop Hop) {
 
 func (w *walk) end(at End, respond func()) { w.path.End, w.respond = at, respond }
 
-func (w *walk) sighting(n *nic) sighting { return sighting{n, w.header.Src, w.header.Dst} }
+func (w *walk) packetAt(n *nic) packetAt { return packetAt{n, w.header.Src, w.header.Dst} }
 
-func (w *walk) reversed(n *nic) sighting { return sighting{n, w.header.Dst, w.header.Src} }
+func (w *walk) reversed(n *nic) packetAt { return packetAt{n, w.header.Dst, w.header.Src} }
 
 func (w *walk) isReplyAt(n *nic) bool { return w.reply && w.tracked[w.reversed(n)] }
 
@@ -121,15 +121,15 @@ func (w *walk) send(n *nic) {
 	default:
 		w.pass(hop)
 		if w.passGroups(n, true) && w.passACL(n, true) {
-			w.tracked[w.sighting(n)] = true
+			w.tracked[w.packetAt(n)] = true
 			w.route(n)
 		}
 	}
 }
 
-// lookUp finds the route to dst in the interface's route table. It returns the table as a Hop, and the route's target.
+// lookup finds the route to dst in the interface's route table. It returns the table as a Hop, and the route's target.
 // Hop.Route is nil if no route matches.
-func (n *nic) lookUp(dst netip.Addr) (Hop, netfw.Target) {
+func (n *nic) lookup(dst netip.Addr) (Hop, netfw.Target) {
 	hop, blocks := n.hop(n.table(), true), n.vpc.Network.CIDRs
 	if k := dataplane.Route(n.routes(), blocks, dst); k >= 0 {
 		hop.Route = &n.vpc.Desired.Subnets[n.subnet].Routes[k]
@@ -144,7 +144,7 @@ func (n *nic) lookUp(dst netip.Addr) (Hop, netfw.Target) {
 // route sends an outgoing packet to the target that n's route table selects.
 func (w *walk) route(n *nic) {
 	dst := w.header.Dst
-	hop, target := n.lookUp(dst)
+	hop, target := n.lookup(dst)
 	gateway, next := Hop{ID: target.ID, VPC: hop.VPC, Egress: true}, n.vpc.byID[target.ID]
 	switch kind := target.Kind; {
 	case dst == netfw.EndpointAddr():
@@ -194,7 +194,7 @@ func (w *walk) receive(n *nic) {
 		return
 	}
 	w.pass(hop)
-	w.tracked[w.sighting(n)] = true
+	w.tracked[w.packetAt(n)] = true
 	guest, h := Receives, &w.header
 	if n.NATGateway {
 		guest, hop.ID = Masquerades, n.Instance
@@ -203,10 +203,10 @@ func (w *walk) receive(n *nic) {
 	}
 	original, translated := w.before[w.reversed(n)]
 	switch {
-	case w.forwarded[w.sighting(n)] || len(w.forwarded) > maxForwards:
+	case w.forwarded[w.packetAt(n)] || len(w.forwarded) > maxForwards:
 		w.drop(NoPath, hop)
 	case w.reply && translated:
-		w.forwarded[w.sighting(n)] = true
+		w.forwarded[w.packetAt(n)] = true
 		h.Dst = original.Src
 		if n.NATGateway {
 			h.DstPorts = original.SrcPorts
@@ -231,11 +231,11 @@ func (w *walk) receive(n *nic) {
 }
 
 func (w *walk) forward(n *nic, guest Guest, hop Hop) {
-	w.forwarded[w.sighting(n)] = true
+	w.forwarded[w.packetAt(n)] = true
 	original := w.header
 	if guest == Masquerades && !w.reply {
 		w.header.Src = n.first(original.Src)
-		w.before[w.sighting(n)] = original
+		w.before[w.packetAt(n)] = original
 	}
 	if n.NATGateway {
 		if w.header.hasPorts() {
@@ -304,7 +304,7 @@ func (w *walk) fromInternet() {
 		return
 	}
 	n := find(v.byPublic, h.Dst)
-	table, back := n.lookUp(h.Src)
+	table, back := n.lookup(h.Src)
 	gateway := Hop{VPC: table.VPC}
 	if h.Dst.Is4() {
 		gateway.ID = n.internetGateway()

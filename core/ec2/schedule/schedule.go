@@ -77,8 +77,8 @@ func (r *Refusal) Error() string {
 	return strings.Join(reasons, ", ")
 }
 
-// unfit returns the most informative reason why a host cannot take an instance, or "" if it can.
-func (h *Host) unfit(r *Request) string {
+// rejectionReason returns the most informative reason why a host cannot take an instance, or "" if it can.
+func (h *Host) rejectionReason(r *Request) string {
 	switch {
 	case r.Zone != "" && !slices.Contains(h.Zones, r.Zone):
 		return "another zone"
@@ -104,9 +104,9 @@ func (h *Host) unfit(r *Request) string {
 	return ""
 }
 
-// Suits reports whether the host fits r, and has none of the drawbacks for which Pick prefers other hosts.
-func (h *Host) Suits(r *Request) bool {
-	return h.unfit(r) == "" && !h.Unresponsive && h.Disk.Holds(r.DiskMiB)
+// IsPreferred reports whether the host fits r, and has none of the drawbacks for which Pick prefers other hosts.
+func (h *Host) IsPreferred(r *Request) bool {
+	return h.rejectionReason(r) == "" && !h.Unresponsive && h.Disk.Holds(r.DiskMiB)
 }
 
 // Pick returns the index of the best host for r, or a *Refusal. Among the hosts that fit, it prefers, in this order:
@@ -118,7 +118,7 @@ func Pick(hosts []Host, r Request) (int, error) {
 	var bestLeft float64
 	for i := range hosts {
 		h := &hosts[i]
-		if h.unfit(&r) != "" {
+		if h.rejectionReason(&r) != "" {
 			continue
 		}
 		left := min(fraction(h.VCPUs-h.UsedVCPUs-r.VCPUs, h.VCPUs),
@@ -142,7 +142,7 @@ func Pick(hosts []Host, r Request) (int, error) {
 	}
 	refusal := &Refusal{Hosts: len(hosts), Because: map[string]int{}}
 	for i := range hosts {
-		refusal.Because[hosts[i].unfit(&r)]++
+		refusal.Because[hosts[i].rejectionReason(&r)]++
 	}
 	return 0, refusal
 }
@@ -168,7 +168,7 @@ func fraction(left, all int64) float64 {
 // Count returns how many more instances like r fit on the hosts, and how many would fit if the hosts ran none.
 func Count(hosts []Host, r Request) (free, most int64) {
 	count := func(h *Host) int64 {
-		if h.unfit(&r) != "" {
+		if h.rejectionReason(&r) != "" {
 			return 0
 		}
 		return min((h.VCPUs-h.UsedVCPUs)/r.VCPUs, (h.MemoryMiB-h.UsedMiB)/r.MemoryMiB)

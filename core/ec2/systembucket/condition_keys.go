@@ -11,10 +11,10 @@ import (
 // Policies use the key to require conditional writes. creates is true only for the request that completes an upload.
 func withCreationKey(who iam.Principal, creates bool) iam.Principal {
 	keys := iam.RequestKeys{}
-	if who.Facts != nil {
-		maps.Copy(keys, who.Facts.Conditions())
+	if who.ContextKeys != nil {
+		maps.Copy(keys, who.ContextKeys.Conditions())
 	}
 	keys["s3:objectcreationoperation"] = []string{strconv.FormatBool(creates)}
-	who.Facts = keys
+	who.ContextKeys = keys
 	return who
 }

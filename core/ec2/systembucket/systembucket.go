@@ -50,11 +50,11 @@ type Uploads interface {
 type Config struct {
 	Now kv.Time // the clock for deciding that another node's upload is abandoned
 
-	Buckets Buckets
-	Objects Objects
-	Uploads Uploads
-	Alone   bool // the server is not part of a cluster
-	NoIndex bool // the external index is unavailable, so interrupted uploads stay until the next start
+	Buckets    Buckets
+	Objects    Objects
+	Uploads    Uploads
+	Standalone bool // the server is not part of a cluster
+	NoIndex    bool // the external index is unavailable, so interrupted uploads stay until the next start
 
 	ComputeOnly bool // the other nodes create the bucket and abort its uploads
 }
@@ -91,11 +91,11 @@ func Open(ctx context.Context, c Config) (*Bucket, error) {
 		return s, nil
 	}
 	_, err := c.Buckets.CreateBucket(ctx, system(), object.CreateBucketInput{Name: systemBucket})
-	if err != nil && errs.ReasonOf(err) != object.BucketOwned && c.Alone {
+	if err != nil && errs.ReasonOf(err) != object.BucketOwned && c.Standalone {
 		// in a cluster, the first node has created the bucket
 		return nil, fmt.Errorf("bucket of machine images: %w", err)
 	}
-	return s, s.dropUploads(ctx, c.Alone, c.Now)
+	return s, s.dropUploads(ctx, c.Standalone, c.Now)
 }
 
 // dropUploads aborts the uploads that a crash has interrupted. They are started again from the beginning.

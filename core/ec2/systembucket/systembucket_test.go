@@ -68,7 +68,7 @@ func TestOpenAbortsOnlyUploadsThatNoOtherNodeMayBeWriting(t *testing.T) {
 			{Key: "old", Initiated: time.Now().Add(-48 * time.Hour)}, {Key: "new", Initiated: time.Now()},
 		}}
 		testutil.MustGet(systembucket.Open(t.Context(), systembucket.Config{Buckets: o, Uploads: o,
-			Now: kv.TrustedTime(time.Now()), Alone: alone}))(t)
+			Now: kv.TrustedTime(time.Now()), Standalone: alone}))(t)
 		if !slices.Equal(o.aborted, want) {
 			t.Errorf("Open with alone = %t aborted %q, want %q", alone, o.aborted, want)
 		}
@@ -80,7 +80,7 @@ func TestLargeImagesStayWithinTheLimitOfParts(t *testing.T) {
 		o := new(objects)
 		b := testutil.MustGet(systembucket.Open(t.Context(), systembucket.Config{
 			Buckets: o, Uploads: o,
-			Now: kv.TrustedTime(time.Now()), Alone: true,
+			Now: kv.TrustedTime(time.Now()), Standalone: true,
 		}))(t)
 		testutil.Must(t, b.Put(t.Context(), "image", nil, size))
 		var sum int64
@@ -96,7 +96,7 @@ func TestLargeImagesStayWithinTheLimitOfParts(t *testing.T) {
 func TestFailedUploadIsAborted(t *testing.T) {
 	o := &objects{failPart: 2}
 	b := testutil.MustGet(systembucket.Open(t.Context(), systembucket.Config{Buckets: o, Uploads: o,
-		Now: kv.TrustedTime(time.Now()), Alone: true}))(t)
+		Now: kv.TrustedTime(time.Now()), Standalone: true}))(t)
 	err := b.Put(t.Context(), "image", nil, 1<<30)
 	if !errors.Is(err, io.ErrUnexpectedEOF) || o.completed || !slices.Equal(o.aborted, []string{"image"}) {
 		t.Errorf("Put returned %v, completed: %t, aborted %q; want the part's error and an abort", err, o.completed,

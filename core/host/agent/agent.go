@@ -56,12 +56,12 @@ type Agent struct {
 	instanceStore *instance.Store
 	volumeStore   *volume.Store
 
-	missed atomic.Bool // changes may have been missed; see followBreaks
+	missed atomic.Bool // changes may have been missed; see watchGaps
 
-	life    context.Context // done when the agent closes
-	stop    context.CancelFunc
-	work    sync.WaitGroup
-	serving lock.RWMutex // held for reading during calls from other hosts
+	lifetime context.Context // done when the agent closes
+	stop     context.CancelFunc
+	work     sync.WaitGroup
+	serving  lock.RWMutex // held for reading during calls from other hosts
 
 	endStarts func() // stops the controllers that start VMs, and waits for them
 }
@@ -74,14 +74,14 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	if err != nil {
 		return nil, fmt.Errorf("agent: network: %w", err)
 	}
-	a.life, a.stop = context.WithCancel(context.WithoutCancel(ctx))
-	a.network = hostnet.New(a.life, driver, hostnet.Config{
+	a.lifetime, a.stop = context.WithCancel(context.WithoutCancel(ctx))
+	a.network = hostnet.New(a.lifetime, driver, hostnet.Config{
 		Host: cfg.Host, Network: cfg.Network, Frozen: func(id string) bool { return frozen(cfg.Hypervisor, id) },
 		Unplugged: func(id string) { a.enqueueVM(id, false) }, Logger: a.log, Metrics: cfg.Controllers,
 		Region: cfg.Region, DeliverFlowLog: cfg.FlowLogs,
 		Leaving: func(ctx context.Context) { a.balancers.Leaving(ctx) },
 	})
-	a.balancers = balancing.New(a.life, balancing.Config{
+	a.balancers = balancing.New(a.lifetime, balancing.Config{
 		Host: cfg.Host, Region: cfg.Region, Store: cfg.Store, Network: cfg.Network, IAM: cfg.IAM,
 		HostNetwork: a.network, Driver: driver, Deliver: cfg.FlowLogs, Recorder: cfg.Recorder, Logger: a.log,
 		Metrics: cfg.Controllers, Group: cfg.GroupProxy, Egress: cfg.Egress,
@@ -93,7 +93,7 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 		return nil, errors.Join(fmt.Errorf("agent: %w", err), a.Close())
 	}
 	counters, _ := driver.(usage.Counters)
-	context.AfterFunc(a.life, cfg.Recorder.Collect(a.whileOpen(usage.New(usage.Config{
+	context.AfterFunc(a.lifetime, cfg.Recorder.Collect(a.whileOpen(usage.New(usage.Config{
 		Host: cfg.Host, Snapshot: a.inventory.Snapshot, Stats: cfg.Hypervisor.Stats, Counters: counters,
 		InterfacesOf: cfg.Network.Hosts.InterfacesOf, Gateways: cfg.Network.Hosts.NATGateways,
 		Record: cfg.Recorder.Record, Tally: cfg.Recorder.Usage(),
@@ -109,8 +109,8 @@ func (a *Agent) whileOpen(collect metric.Collector) metric.Collector {
 		defer a.serving.RUnlock()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer context.AfterFunc(a.life, cancel)()
-		if a.life.Err() == nil {
+		defer context.AfterFunc(a.lifetime, cancel)()
+		if a.lifetime.Err() == nil {
 			collect(ctx, minute)
 		}
 	}
@@ -180,7 +180,7 @@ func (a *Agent) compose(ctx context.Context) error {
 		Volumes: a.volumes, Directories: dirs, Files: p.instances, Fence: p.fence, BootID: bootID(),
 		CPUOf:    cfg.Compute.Instances.CPUOf,
 		Rebooted: rebooted, Workers: cfg.Parallel, ShutdownTimeout: cfg.ShutdownTimeout,
-		MayGrow: a.space.Check, GoingDown: cfg.GoingDown, Logger: a.log,
+		MayGrow: a.space.Check, ShuttingDown: cfg.ShuttingDown, Logger: a.log,
 		Metrics: cfg.Controllers,
 	})
 	return nil
@@ -221,7 +221,7 @@ func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts
 	if err != nil {
 		return parts{}, err
 	}
-	a.volumeStore, err = volume.OpenStore(ctx, a.life, volume.StoreConfig{
+	a.volumeStore, err = volume.OpenStore(ctx, a.lifetime, volume.StoreConfig{
 		Host: cfg.Host, Dir: dir, Compute: a.volumeServices(), Hypervisor: cfg.Hypervisor, Images: images,
 		Creator: creator, MayGrow: a.space.Check, Call: cfg.Call, Logger: a.log,
 	})
@@ -229,7 +229,7 @@ func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts
 		return parts{}, err
 	}
 	a.composeVolumes(a.volumeStore)
-	a.instanceStore = instance.NewStore(a.life, instance.StoreConfig{
+	a.instanceStore = instance.NewStore(a.lifetime, instance.StoreConfig{
 		Host: cfg.Host, Dir: dir, Hosting: cfg.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network,
 		Volumes: a.volumes, Directories: dirs, VolumeFiles: a.volumeStore, Images: images, Call: cfg.Call,
 		Disk: disk, Logger: a.log, CPUOf: cfg.Compute.Instances.CPUOf,
@@ -242,22 +242,22 @@ func (a *Agent) start(ctx context.Context) error {
 	if err := a.lease.acquire(ctx); err != nil {
 		return fmt.Errorf("host lease: %w", err)
 	}
-	a.work.Go(func() { a.lease.run(a.life) })
-	if err := a.network.FollowLocations(ctx, a.cfg.Store); err != nil {
+	a.work.Go(func() { a.lease.run(a.lifetime) })
+	if err := a.network.WatchLocations(ctx, a.cfg.Store); err != nil {
 		return err
 	}
 	if a.volumeStore != nil {
 		if err := a.volumeStore.StartExports(); err != nil {
 			return fmt.Errorf("socket for exports: %w", err)
 		}
-		a.work.Go(func() { a.space.Run(a.life) })
+		a.work.Go(func() { a.space.Run(a.lifetime) })
 	}
 	// One subscription serves all controllers, because on a compute-only node each subscription is work for another
 	// node.
 	sub := kv.Subscription{Store: a.cfg.Store, Logger: a.log, List: a.adopt, Apply: a.enqueueChanged}
 	if kv.ShareOf(a.cfg.Store) != nil {
 		sub.Prefix = records.InstancePrefix // this watch survives reconnects and covers all rows replicated here
-		if err := a.followBreaks(ctx); err != nil {
+		if err := a.watchGaps(ctx); err != nil {
 			return err
 		}
 	}
@@ -271,10 +271,10 @@ func (a *Agent) start(ctx context.Context) error {
 		return a.enqueueAll(ctx, true)
 	}
 	a.work.Go(func() {
-		defer a.newSweeper().Start(a.life)()
-		controller.RunAll(a.life, a.volumes.Run, a.network.Run, a.checks.Run, a.balancers.Run, sub.Run, a.followVMs)
+		defer a.newSweeper().Start(a.lifetime)()
+		controller.RunAll(a.lifetime, a.volumes.Run, a.network.Run, a.checks.Run, a.balancers.Run, sub.Run, a.watchVMs)
 	})
-	starts, cancel := context.WithCancel(a.life)
+	starts, cancel := context.WithCancel(a.lifetime)
 	ended := make(chan struct{})
 	a.work.Go(func() {
 		defer close(ended)

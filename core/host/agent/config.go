@@ -97,8 +97,8 @@ type Config struct {
 	Parallel int
 	// ShutdownTimeout is how long a guest may take to shut down for a stop, a reboot or a termination.
 	ShutdownTimeout time.Duration
-	// GoingDown reports whether the host is shutting down. Nil means never.
-	GoingDown func(context.Context) bool
+	// ShuttingDown reports whether the host is shutting down. Nil means never.
+	ShuttingDown func(context.Context) bool
 	// MeasureDisk replaces the measurement of the free space in Dir, for tests; see diskspace.Disk.
 	MeasureDisk func() (free, size int64, err error)
 	// SweepEvery is the interval at which unused files, VMs and network devices are looked for.
@@ -126,8 +126,8 @@ func (c *Config) setDefaults() {
 	if c.Address == nil {
 		c.Address = func() string { return "" }
 	}
-	if c.GoingDown == nil {
-		c.GoingDown = func(context.Context) bool { return false }
+	if c.ShuttingDown == nil {
+		c.ShuttingDown = func(context.Context) bool { return false }
 	}
 	if c.Lease == 0 {
 		c.Lease = DefaultLease

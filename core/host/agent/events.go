@@ -54,10 +54,10 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 	return nil
 }
 
-// followBreaks watches for gaps in the commit stream, during which changes to rows that are not replicated to this host
+// watchGaps watches for gaps in the commit stream, during which changes to rows that are not replicated to this host
 // may be missed. It leaves listing those rows to the next sweep, because otherwise all hosts connected to a restarted
 // node would list them at once.
-func (a *Agent) followBreaks(ctx context.Context) error {
+func (a *Agent) watchGaps(ctx context.Context) error {
 	sub := kv.Subscription{
 		Store: a.cfg.Store, Logger: a.log, List: func(context.Context) error { return nil },
 		Apply: func(context.Context, kv.Event) error { return nil },
@@ -70,7 +70,7 @@ func (a *Agent) followBreaks(ctx context.Context) error {
 		a.missed.Store(true)
 		return nil
 	}
-	a.work.Go(func() { sub.Run(a.life) })
+	a.work.Go(func() { sub.Run(a.lifetime) })
 	return nil
 }
 
@@ -132,9 +132,9 @@ func (a *Agent) enqueueVM(name string, urgent bool) {
 	}
 }
 
-// followVMs forwards hypervisor events to the controllers until ctx is done. The first event is a resync, which
+// watchVMs forwards hypervisor events to the controllers until ctx is done. The first event is a resync, which
 // enqueues everything.
-func (a *Agent) followVMs(ctx context.Context) {
+func (a *Agent) watchVMs(ctx context.Context) {
 	for ev := range a.cfg.Hypervisor.Watch(ctx) {
 		switch ev.Kind {
 		case hypervisor.EventResync:

@@ -78,7 +78,7 @@ func TestGuestThatEndsWhileTheHostGoesDownRunsAgain(t *testing.T) {
 	h, ctx := newHost(t, 1), t.Context()
 	ids := h.launchTerminating(1)
 	var down, noticed atomic.Bool
-	h.config.GoingDown = func(context.Context) bool { noticed.Store(true); return down.Load() }
+	h.config.ShuttingDown = func(context.Context) bool { noticed.Store(true); return down.Load() }
 	h.reopen(ids...)
 	down.Store(true)
 	testutil.Must(t, h.driver.Stop(ctx, ids[0], time.Minute))

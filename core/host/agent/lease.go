@@ -36,7 +36,7 @@ func (l *hostLease) acquire(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if h.Lease == 0 && kv.Alone(l.cfg.Store) {
+	if h.Lease == 0 && kv.Standalone(l.cfg.Store) {
 		return nil
 	}
 	if err := l.renew(ctx); err != nil {
@@ -60,7 +60,7 @@ func (l *hostLease) run(ctx context.Context) {
 	controller.RunAll(ctx, checks.Run, func(ctx context.Context) {
 		for pause := leaseRetry; controller.Sleep(ctx, pause); {
 			pause = leaseRetry
-			if !l.held.Load() && kv.Alone(l.cfg.Store) || l.renew(ctx) != nil {
+			if !l.held.Load() && kv.Standalone(l.cfg.Store) || l.renew(ctx) != nil {
 				continue
 			}
 			pause = peer.UntilTick(l.cfg.Lease / 8) // hosts renew in step, so that the nodes can batch the commits

@@ -38,13 +38,13 @@ type handler func(ctx context.Context, cancel func(), c *peer.Conn, request []by
 func (a *Agent) serve(c *peer.Conn, request []byte, f handler) error {
 	a.serving.RLock()
 	defer a.serving.RUnlock()
-	if err := a.life.Err(); err != nil {
+	if err := a.lifetime.Err(); err != nil {
 		return err
 	}
 	if a.cfg.NoGuests {
 		return errors.New("agent: this host has no disks")
 	}
-	ctx, cancel := context.WithCancel(a.life)
+	ctx, cancel := context.WithCancel(a.lifetime)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { c.Expect(0) })()
 	return f(ctx, cancel, c, request)

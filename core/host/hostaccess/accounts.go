@@ -16,13 +16,13 @@ const servedGrace, maxServed = 15 * time.Minute, 1 << 17
 
 type service struct{ host, account string }
 
-// NoteServed records that a host serves an account now.
-func (g *Guard) NoteServed(host, account string) { g.served.Add(service{host, account}, time.Now()) }
+// RecordServed records that a host serves an account now.
+func (g *Guard) RecordServed(host, account string) { g.served.Add(service{host, account}, time.Now()) }
 
-// NoteLeft is the callback for [share.Router.OnLeave].
-func (g *Guard) NoteLeft(host, topic string) {
+// RecordUnsubscribed is the callback for [share.Router.OnLeave].
+func (g *Guard) RecordUnsubscribed(host, topic string) {
 	if account, ok := controlstore.AccountOfTopic(topic); ok {
-		g.NoteServed(host, account)
+		g.RecordServed(host, account)
 	}
 }
 
@@ -31,7 +31,7 @@ func (g *Guard) NoteLeft(host, topic string) {
 func (g *Guard) Serves(ctx context.Context, host, account string) (bool, error) {
 	ok, err := g.inShare(ctx, host, func(s share.Scope) bool { return s.HasTopic(controlstore.AccountTopic(account)) })
 	if ok {
-		g.NoteServed(host, account)
+		g.RecordServed(host, account)
 		return true, err
 	}
 	return g.servedWithin(servedGrace, host, account), err

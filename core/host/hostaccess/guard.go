@@ -99,8 +99,8 @@ func (c *call) Get(key []byte) (kv.Value, error) {
 	return c.cfg.Replica.Get(c.ctx, kv.Control, key)
 }
 
-// verdict logs a refusal, and returns err.
-func (c *call) verdict(err error) error {
+// logRefusal logs a refusal, and returns err.
+func (c *call) logRefusal(err error) error {
 	if errors.Is(err, ErrRefused) {
 		total := c.refused.Add(1)
 		c.refusals.Do(func() {
@@ -118,11 +118,11 @@ func (g *Guard) Commit(ctx context.Context, host string, s kv.Shard, b *kv.Batch
 		return err
 	}
 	if err := c.pace(b.Len()); err != nil || c.checkBatch(b) == nil {
-		return c.verdict(err)
+		return c.logRefusal(err)
 	}
 	return kv.Read(ctx, g.cfg.Store, kv.Control, func(v kv.View) error { // the replica may be behind the host
 		c.control = v
-		return c.verdict(c.checkBatch(b))
+		return c.logRefusal(c.checkBatch(b))
 	})
 }
 
@@ -145,7 +145,7 @@ func (c *call) pace(size int) error {
 // Get reads a row for a host, or returns ErrRefused.
 func (g *Guard) Get(ctx context.Context, host string, s kv.Shard, key []byte) (kv.Value, error) {
 	if s != kv.Control {
-		return kv.Value{}, (&call{Guard: g, host: host, shard: s}).verdict(refuse("read", key))
+		return kv.Value{}, (&call{Guard: g, host: host, shard: s}).logRefusal(refuse("read", key))
 	}
 	v, err := g.cfg.Store.Get(ctx, s, key) // read before checking, so that the replica has caught up with the host
 	return (&call{Guard: g, ctx: ctx, host: host, shard: s}).filter(key, v, err)
@@ -154,7 +154,7 @@ func (g *Guard) Get(ctx context.Context, host string, s kv.Shard, key []byte) (k
 // Events always returns ErrRefused: a host may watch only its share, not all commits.
 func (g *Guard) Events(ctx context.Context, host string, s kv.Shard, _ []kv.Event) ([]kv.Event, error) {
 	c := call{Guard: g, ctx: ctx, host: host, shard: s}
-	return nil, c.verdict(fmt.Errorf("%w watch all commits", ErrRefused))
+	return nil, c.logRefusal(fmt.Errorf("%w watch all commits", ErrRefused))
 }
 
 // View returns a view whose reads fail with ErrRefused unless the host may make them. A scan is refused as a whole.
@@ -177,7 +177,7 @@ func (v *view) Get(key []byte) (kv.Value, error) {
 }
 
 func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
-	if err := v.call.verdict(v.call.checkScan(o)); err != nil {
+	if err := v.call.logRefusal(v.call.checkScan(o)); err != nil {
 		return failedScan{err}
 	}
 	return v.View.Scan(o)

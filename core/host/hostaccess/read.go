@@ -143,7 +143,7 @@ func (c *call) filter(key []byte, v kv.Value, result error) (kv.Value, error) {
 			return kv.Value{}, err
 		}
 	}
-	if err := cmp.Or(c.verdict(err), result); err != nil {
+	if err := cmp.Or(c.logRefusal(err), result); err != nil {
 		return kv.Value{}, err
 	}
 	var location controlstore.Record

@@ -162,9 +162,9 @@ func changeOf[T any, P record[T]](w *write, op kv.Op) (c change[T], ok bool) {
 	return c, op.Kind == kv.OpPut && records.Schema.Decode(op.Value, P(c.after)) == nil
 }
 
-// puts reports whether op writes exactly the record want. Rules build want from the stored record plus the fields that
-// a host may change, so a newly added field is read-only for hosts by default.
-func puts[T any, P record[T]](op kv.Op, want P) bool {
+// putsExactly reports whether op writes exactly the record want. Rules build want from the stored record plus the
+// fields that a host may change, so a newly added field is read-only for hosts by default.
+func putsExactly[T any, P record[T]](op kv.Op, want P) bool {
 	encoded := records.Schema.Encode(want)
 	if op.Kind != kv.OpPut || bytes.Equal(op.Value, encoded) {
 		return op.Kind == kv.OpPut

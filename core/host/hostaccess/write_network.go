@@ -54,7 +54,7 @@ func (w *write) natGateway(op kv.Op, _ string) bool {
 		return false
 	}
 	c.before.ServedBy = w.host
-	return puts(op, c.before)
+	return putsExactly(op, c.before)
 }
 
 // frontend lets a host update Failure, Withdrawn and ServedBy of the load balancer nodes assigned to it.
@@ -73,7 +73,7 @@ func (w *write) frontend(op kv.Op, _ string) bool {
 			}
 		}
 	}
-	return puts(op, c.before.WithNodes(nodes))
+	return putsExactly(op, c.before.WithNodes(nodes))
 }
 
 // targetHealth lets a host of a load balancer report on the targets of that load balancer.

@@ -36,7 +36,7 @@ func uploadCall() peer.Endpoint[Transfer, Outcome] {
 const (
 	blocksPerCall   = 16      // nonzero blocks per upload call
 	indexesPerCall  = 1024    // block indexes per upload call, including all-zero blocks
-	pieceLen        = 4 << 20 // bytes of a file in one response
+	chunkSize       = 4 << 20 // bytes of a file in one response
 	statusesPerCall = 100
 	maxText         = 4 << 10 // bytes of a message that a host reports
 )

@@ -77,7 +77,7 @@ func (c *Client) Get(ctx context.Context, key string) (body io.ReadCloser, size 
 	if err != nil {
 		return nil, 0, err
 	}
-	return io.NopCloser(&file{size: first.Number, piece: first.Data, next: func(offset int64) ([]byte, error) {
+	return io.NopCloser(&file{size: first.Number, chunk: first.Data, next: func(offset int64) ([]byte, error) {
 		out, err := c.read(ctx, readFile, key, offset)
 		return out.Data, err
 	}}), first.Number, nil
@@ -86,7 +86,7 @@ func (c *Client) Get(ctx context.Context, key string) (body io.ReadCloser, size 
 // file reads a file piece by piece.
 type file struct {
 	offset, size int64
-	piece        []byte // begins at offset
+	chunk        []byte // begins at offset
 	next         func(offset int64) ([]byte, error)
 }
 
@@ -94,13 +94,13 @@ func (f *file) Read(p []byte) (n int, err error) {
 	if f.offset >= f.size {
 		return 0, io.EOF
 	}
-	if len(f.piece) == 0 {
-		if f.piece, err = f.next(f.offset); len(f.piece) == 0 {
+	if len(f.chunk) == 0 {
+		if f.chunk, err = f.next(f.offset); len(f.chunk) == 0 {
 			return 0, cmp.Or(err, io.ErrUnexpectedEOF)
 		}
 	}
-	n = copy(p, f.piece)
-	f.piece, f.offset = f.piece[n:], f.offset+int64(n)
+	n = copy(p, f.chunk)
+	f.chunk, f.offset = f.chunk[n:], f.offset+int64(n)
 	return n, nil
 }
 

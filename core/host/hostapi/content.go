@@ -64,7 +64,7 @@ func (s *Server) read(ctx context.Context, host string, r *Transfer) (out Outcom
 	c := s.cfg.Compute
 	switch r.Kind {
 	case readFile:
-		out.Data, out.Number, err = s.cfg.Files.ReadRange(ctx, r.ID, min(r.Number, math.MaxInt64-pieceLen), pieceLen)
+		out.Data, out.Number, err = s.cfg.Files.ReadRange(ctx, r.ID, min(r.Number, math.MaxInt64-chunkSize), chunkSize)
 	case readStored:
 		out.Hash, out.Data, err = c.Chunks.Stored(ctx, r.ID, r.Number)
 	case readList:

@@ -33,7 +33,7 @@ const (
 type Shares interface {
 	HasRow(ctx context.Context, host string, key []byte) (bool, error)
 	Serves(ctx context.Context, host, account string) (bool, error)
-	NoteServed(host, account string)
+	RecordServed(host, account string)
 }
 
 // Files reads the image files. *systembucket.Bucket implements it.
@@ -154,7 +154,7 @@ func (s *Server) checkSubject(ctx context.Context, host string, of subject, r *R
 		return cluster.ErrOutdated
 	case of == anInstance:
 		if i, err := records.ProgressOf(v.Data); err == nil && i.State != records.Terminated {
-			s.cfg.Shares().NoteServed(host, r.Account)
+			s.cfg.Shares().RecordServed(host, r.Account)
 		}
 	}
 	return nil

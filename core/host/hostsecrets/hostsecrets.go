@@ -130,7 +130,7 @@ func (s Server) sign(ctx context.Context, host string, r *request) (response, er
 	if err != nil {
 		return response{}, err
 	}
-	text, err := identity.Sign(metadata.Identified(i, s.Region), r.AsPKCS7)
+	text, err := identity.Sign(metadata.IdentityMetadata(i, s.Region), r.AsPKCS7)
 	return response{Plain: []byte(text)}, err
 }
 

@@ -10,8 +10,8 @@ import (
 // systemctlTimeout is how long systemd may take to tell its state.
 const systemctlTimeout = 30 * time.Second
 
-// GoingDown reports whether systemd is shutting down or rebooting this machine. It is false without systemd.
-func GoingDown(ctx context.Context) bool {
+// ShuttingDown reports whether systemd is shutting down or rebooting this machine. It is false without systemd.
+func ShuttingDown(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
 	// Exits nonzero in every state except "running".

@@ -104,7 +104,7 @@ func (s *Service) DeleteAccessKey(ctx context.Context, id string) error {
 		putRecord(b, u)
 		deleteKey(b, id)
 		return nil
-	}, s.atHome(key.Account))
+	}, s.requireHomeRegion(key.Account))
 }
 
 // SetAccessKey activates or deactivates an access key. Requests that an inactive key signs are refused as if the key
@@ -132,7 +132,7 @@ func (s *Service) SetAccessKey(ctx context.Context, id string, on bool) error {
 		}
 		b.Put(keyRow(id), schema.Encode(&k))
 		return nil
-	}, s.atHome(key.Account))
+	}, s.requireHomeRegion(key.Account))
 }
 
 // AccessKey returns an access key of any account, without its secret.

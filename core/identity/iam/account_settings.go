@@ -53,7 +53,7 @@ func (s *Service) SetAlias(ctx context.Context, account, alias string) error {
 	return s.updateAccount(ctx, "iam.SetAlias", account, func(_ *directory, a *accountRecord) error {
 		a.Alias = alias
 		return nil
-	}, s.atHome(account), func() error { return s.cache.checkAlias(alias) })
+	}, s.requireHomeRegion(account), func() error { return s.cache.checkAlias(alias) })
 }
 
 // DeleteAlias deletes the alias of an account.
@@ -64,7 +64,7 @@ func (s *Service) DeleteAlias(ctx context.Context, account, alias string) error 
 		}
 		a.Alias = ""
 		return nil
-	}, s.atHome(account))
+	}, s.requireHomeRegion(account))
 }
 
 // SetPasswordPolicy sets the rules for new passwords. nil deletes them.
@@ -75,7 +75,7 @@ func (s *Service) SetPasswordPolicy(ctx context.Context, account string, p *Pass
 		}
 		a.Passwords = p
 		return nil
-	}, s.atHome(account))
+	}, s.requireHomeRegion(account))
 }
 
 // SetTokenVersion records the version of session tokens that an account prefers. With one region, both versions behave
@@ -84,7 +84,7 @@ func (s *Service) SetTokenVersion(ctx context.Context, account string, version i
 	return s.updateAccount(ctx, "iam.SetTokenVersion", account, func(_ *directory, a *accountRecord) error {
 		a.TokenVersion = version
 		return nil
-	}, s.atHome(account))
+	}, s.requireHomeRegion(account))
 }
 
 // SetReported records when a credential report was asked for.

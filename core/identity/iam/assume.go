@@ -47,7 +47,7 @@ func (si *SessionIssuer) AssumeRole(ctx context.Context, a AssumeRole) (Credenti
 		}
 	}
 	var err error
-	if p.mfa, err = si.timeOfCode(ctx, p, a.Code); err != nil {
+	if p.mfa, err = si.verifyMFA(ctx, p, a.Code); err != nil {
 		return Credential{}, err
 	}
 	r, err := si.checkTrusted(&a, "sts:AssumeRole", nil)
@@ -216,16 +216,16 @@ func (s *Service) PassRole(
 // SessionToken returns temporary credentials with the permissions of a user. They are valid only as long as the access
 // key that requested them. code may be the zero value.
 func (si *SessionIssuer) SessionToken(ctx context.Context, who Principal, seconds int, code Code) (Credential, error) {
-	at, err := si.timeOfCode(ctx, &who, code)
+	at, err := si.verifyMFA(ctx, &who, code)
 	if err != nil {
 		return Credential{}, err
 	}
 	return si.issueForUser(ctx, &who, "GetSessionToken", session{MFA: at}, seconds)
 }
 
-// timeOfCode consumes the MFA code of an STS call, and returns the current time. Without a code, it returns the MFA
+// verifyMFA consumes the MFA code of an STS call, and returns the current time. Without a code, it returns the MFA
 // time of the principal's session.
-func (si *SessionIssuer) timeOfCode(ctx context.Context, who *Principal, code Code) (int64, error) {
+func (si *SessionIssuer) verifyMFA(ctx context.Context, who *Principal, code Code) (int64, error) {
 	if code == (Code{}) {
 		return who.mfa, nil
 	}

@@ -46,17 +46,17 @@ func (s *Service) Authorize(_ context.Context, r Request) error {
 	if err := s.refuseClosed(&r); err != nil {
 		return err
 	}
-	if r.weakens() {
+	if r.weakensLock() {
 		if err := s.checkGuard(&r); err != nil {
 			return err
 		}
 	}
 	if p.Root && !p.Anonymous && p.AccountID != "" && p.AccountID == r.ResourceAccount && r.Policy == nil &&
-		!r.PolicyRequired && p.EndpointPolicy == nil && p.confined == free {
+		!r.PolicyRequired && p.EndpointPolicy == nil && p.confined == unconfined {
 		return nil // no policy applies
 	}
 	err := s.decide(&r, nil)
-	r.noteUse(err)
+	r.recordUse(err)
 	return err
 }
 
@@ -65,7 +65,7 @@ func (s *Service) Authorize(_ context.Context, r Request) error {
 func (s *Service) decide(r *Request, outsider *policy.Principal) error {
 	var refusal error
 	err := s.withinBudget(r, func(limit int) int {
-		e := s.evaluate(r)
+		e := s.newEvaluation(r)
 		e.query.Limit = limit
 		if outsider != nil {
 			e.query.Principal = *outsider
@@ -82,18 +82,18 @@ func (s *Service) decide(r *Request, outsider *policy.Principal) error {
 // evaluation is a request with the policies that apply to it. It computes condition keys when a statement needs them.
 type evaluation struct {
 	Request
-	query policy.Request
-	docs  policy.Documents
-	facts map[string][]string // cached result of Principal.Facts
-	seen  map[string][]string // if not nil, collects the condition keys that statements reference
-	err   error               // error of Existing or of the metadata store; no decision is valid then
-	picks []pick              // the value being tried for each key with several values, in lookup order
+	query       policy.Request
+	docs        policy.Documents
+	contextKeys map[string][]string // cached result of Principal.ContextKeys
+	seen        map[string][]string // if not nil, collects the condition keys that statements reference
+	err         error               // error of Existing or of the metadata store; no decision is valid then
+	picks       []pick              // the value being tried for each key with several values, in lookup order
 
 	service *Service
 }
 
-// evaluate prepares a pooled evaluation for a request, with the policies that apply to it.
-func (s *Service) evaluate(r *Request) *evaluation {
+// newEvaluation prepares a pooled evaluation for a request, with the policies that apply to it.
+func (s *Service) newEvaluation(r *Request) *evaluation {
 	e, ok := s.evaluations.Get().(*evaluation)
 	if !ok {
 		e = new(evaluation)
@@ -106,7 +106,7 @@ func (s *Service) evaluate(r *Request) *evaluation {
 		Principal: p.namedIn(r.Named), Action: r.Action, Resource: r.Resource, ResourceAccount: r.ResourceAccount,
 		Keys: e,
 	}
-	e.query.Principal.ByName = e.query.Principal.ByName && !r.ServicesAreAnybody
+	e.query.Principal.ByName = e.query.Principal.ByName && !r.WildcardIncludesServices
 	e.query.Principal.Bounded = e.docs.Boundary != nil
 	return e
 }
@@ -120,13 +120,13 @@ func (e *evaluation) decide() error {
 	if q := &e.query.Principal; q.AccountID == "" && !q.Anonymous && !q.ByName && q.Service == "" {
 		return e.denied(policy.ImplicitDeny, policy.IdentityBased)
 	}
-	if e.Principal.confined != free && !e.admitEnrolment() {
+	if e.Principal.confined != unconfined && !e.admitEnrolment() {
 		return e.denied(policy.ExplicitDeny, demandForMFA)
 	}
 	var refusal error // a later explicit deny overrides this, because some callers tolerate an implicit one
 	for n, most := 1, spareDecisions; ; n++ {
 		decision, by := e.limitByEndpoint(policy.DecideByType(&e.query, &e.docs))
-		e.noteOwner(decision)
+		e.recordOwner(decision)
 		switch {
 		case e.err != nil:
 			return e.err
@@ -160,16 +160,16 @@ func (s *Service) policiesOf(p *Principal) (docs policy.Documents, err error) {
 	if r == nil { // the account may have been evicted during the request
 		s.cache.RUnlock()
 		if d, err = s.cache.lock(p.entity.Account); err != nil {
-			return policy.Documents{Identity: []*policy.Document{blanket(p.entity.arn, policy.Deny)}}, err
+			return policy.Documents{Identity: []*policy.Document{wildcardPolicy(p.entity.arn, policy.Deny)}}, err
 		}
 		r = d.byID[p.entity.ID]
 	}
 	defer s.cache.RUnlock()
 	switch {
 	case r == nil: // deleted during the request
-		docs.Identity = []*policy.Document{blanket(p.entity.arn, policy.Deny)}
+		docs.Identity = []*policy.Document{wildcardPolicy(p.entity.arn, policy.Deny)}
 	case isOwner(r): // a federated user of the root
-		docs.Identity = []*policy.Document{blanket(p.entity.arn, policy.Allow)}
+		docs.Identity = []*policy.Document{wildcardPolicy(p.entity.arn, policy.Allow)}
 	default:
 		docs = d.documents(r)
 	}
@@ -267,8 +267,8 @@ func (e *evaluation) organization(account string) string {
 	return id
 }
 
-// requestKey looks up a condition key in the principal's tags, the request context, the session and Principal.Facts, in
-// that order. Existing object tags are loaded on first use.
+// requestKey looks up a condition key in the principal's tags, the request context, the session and
+// Principal.ContextKeys, in that order. Existing object tags are loaded on first use.
 func (e *evaluation) requestKey(key string) []string {
 	p := &e.Principal
 	if name, ok := strings.CutPrefix(key, "aws:principaltag/"); ok {
@@ -287,8 +287,8 @@ func (e *evaluation) requestKey(key string) []string {
 	if p.session != nil && p.session.Keys[key] != nil {
 		return p.session.Keys[key]
 	}
-	if e.facts == nil && p.Facts != nil {
-		e.facts = p.Facts.Conditions()
+	if e.contextKeys == nil && p.ContextKeys != nil {
+		e.contextKeys = p.ContextKeys.Conditions()
 	}
-	return e.facts[key]
+	return e.contextKeys[key]
 }

@@ -40,8 +40,8 @@ type Budget struct {
 
 // Client is the sender of a request.
 type Client interface {
-	// HasLeft reports whether the client has closed its connection.
-	HasLeft() bool
+	// Disconnected reports whether the client has closed its connection.
+	Disconnected() bool
 	// Charge attributes the rest of an unsigned request to an account. It returns false if the account's limits refuse
 	// that.
 	Charge(account string) bool
@@ -64,7 +64,7 @@ func (b *Budget) check(now bool) error {
 	if b.throttled.Load() {
 		return errs.New(errs.Unavailable, SlowDown, "Please reduce your request rate.")
 	}
-	if (now || b.decisions.Add(1)%decisionsPerCheck == 0) && b.Client.HasLeft() {
+	if (now || b.decisions.Add(1)%decisionsPerCheck == 0) && b.Client.Disconnected() {
 		b.abandoned.Store(true)
 	}
 	if b.abandoned.Load() {

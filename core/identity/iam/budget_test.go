@@ -12,8 +12,8 @@ import (
 
 type leavingClient struct{ left bool }
 
-func (c *leavingClient) HasLeft() bool    { return c.left }
-func (*leavingClient) Charge(string) bool { return true }
+func (c *leavingClient) Disconnected() bool { return c.left }
+func (*leavingClient) Charge(string) bool   { return true }
 
 func TestDecisionsEndSoonAfterTheClientHasLeft(t *testing.T) {
 	s, client := fresh(t), new(leavingClient)

@@ -158,7 +158,7 @@ func (a *tenant) describe(ctx context.Context, s *iam.Service) (lines []string) 
 	add(s.AccountByEmail(ctx, a.Email))
 	add(s.InOrganization(ctx, a.ID))
 	add(s.Owner(ctx, a.Account))
-	add(s.LastingPrincipal(ctx, s.Lasting(&a.session.Principal)))
+	add(s.DeserializePrincipal(ctx, s.SerializePrincipal(&a.session.Principal)))
 	users, err := s.ListUsers(ctx, a.ID)
 	add(users, err)
 	for _, u := range users {
@@ -390,7 +390,7 @@ func TestNamesInAPolicyLoadNoAccount(t *testing.T) {
 	s := r.start(16_000)
 	before, element := iam.Entries(s), func(name string) string { return `"AWS":"` + name + `"` }
 	for id, want := range map[string]string{sam.UserID: sam.ARN + "uel", "AIDADELETED": "AIDADELETED"} {
-		got := testutil.MustGet(s.WithPresentNames(element(sam.ARN), map[string]string{sam.ARN: id}))(t)
+		got := testutil.MustGet(s.WithCurrentNames(element(sam.ARN), map[string]string{sam.ARN: id}))(t)
 		if after := iam.Entries(s); got != element(want) || after != before {
 			t.Errorf("the policy has %s and the cache %d entries, want %s and %d", got, after, want, before)
 		}

@@ -320,8 +320,8 @@ func (d *directory) putPolicy(rest string, value []byte) error {
 	return err
 }
 
-// blanket returns a policy that allows or denies everything.
-func blanket(name string, effect policy.Effect) *policy.Document {
+// wildcardPolicy returns a policy that allows or denies everything.
+func wildcardPolicy(name string, effect policy.Effect) *policy.Document {
 	return &policy.Document{Name: name, Version: policy.Version2012, Statements: []policy.Statement{
 		{Effect: effect, Actions: []string{"*", "aureole:*"}, Resources: []string{"*"}},
 	}}
@@ -333,7 +333,7 @@ func (d *directory) managedDocument(arn string) *policy.Document {
 	if p, ok := d.byARN[arn].(*managedRecord); ok {
 		return p.document()
 	}
-	return blanket(arn, policy.Deny)
+	return wildcardPolicy(arn, policy.Deny)
 }
 
 // compile updates the lists of parsed policies. It must follow calls of put and remove.

@@ -249,8 +249,8 @@ func update[R record](ctx context.Context, s *Service, h Holder, f func(*directo
 	})
 }
 
-// describe is like update, for the tags and the description, which can be changed even for a service-linked role.
-func describe[R record](ctx context.Context, s *Service, h Holder, f func(R) error) error {
+// updateMetadata is like update, for the tags and the description, which can be changed even for a service-linked role.
+func updateMetadata[R record](ctx context.Context, s *Service, h Holder, f func(R) error) error {
 	return changeAny(ctx, s, h, func(_ *directory, b *kv.Batch, r R) error {
 		err := f(r)
 		putRecord(b, r)
@@ -287,7 +287,7 @@ func changeAny[R record](
 			return h.Kind.NotFound(h.Name)
 		}
 		return plan(s.cache.dir, b, clone(r))
-	}, append(checks, s.entityAtHome(h))...)
+	}, append(checks, s.requireEntityHome(h))...)
 }
 
 // create sets the common fields of r and commits it as a new entity.
@@ -297,7 +297,7 @@ func (s *Service) create(ctx context.Context, h Holder, o Options, r record) err
 			return noAccount(h.Account)
 		}
 		return s.planEntity(b, h, o, r)
-	}, s.entityAtHome(h))
+	}, s.requireEntityHome(h))
 }
 
 // planEntity adds a new entity to b. The caller has locked the cache.

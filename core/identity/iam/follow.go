@@ -11,7 +11,7 @@ import (
 
 // open loads the initial rows, and watches the metadata store until close is called.
 func (c *cache) open(ctx context.Context) (err error) {
-	c.rows, err = controlstore.Follow(ctx, c.store, c.log, controlstore.Memory{
+	c.rows, err = controlstore.LoadAndWatch(ctx, c.store, c.log, controlstore.Memory{
 		Prefix: rowPrefix, What: "accounts", Load: c.load, Apply: c.apply,
 	})
 	if err == nil && !c.ifComplete(func(*directory) {}) {

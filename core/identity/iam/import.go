@@ -45,7 +45,7 @@ func (s *Service) ImportAccount(ctx context.Context, account string, export []by
 	return err
 }
 
-func clash(format string, args ...any) error { return errs.New(errs.Conflict, "", format, args...) }
+func conflictf(format string, args ...any) error { return errs.New(errs.Conflict, "", format, args...) }
 
 // checkClashes returns an error if another account has an id that must be unique among all accounts.
 func (s *Service) checkClashes(ctx context.Context, account string, all identities) error {
@@ -59,19 +59,19 @@ func (s *Service) checkClashes(ctx context.Context, account string, all identiti
 			if k, err := s.cache.key(r.ID); err != nil {
 				return err
 			} else if k.ID != "" && k.Account != account {
-				return clash("The account %s of this region has the access key %s too. Give one of the two users a new "+
+				return conflictf("The account %s of this region has the access key %s too. Give one of the two users a new "+
 					"key, and delete the old one.", k.Account, k.ID)
 			}
 			if other, err := s.cache.byID(r.ID, account); err != nil {
 				return err
 			} else if other != nil { // the two would share their times of last use
-				return clash("An access key has the id of %s.", other.common().arn)
+				return conflictf("An access key has the id of %s.", other.common().arn)
 			}
 		case record:
 			if other, err := s.cache.byID(r.common().ID, account); err != nil {
 				return err
 			} else if other != nil && (other.common().Account != account || regional(other)) {
-				return clash("%s has the id of %s.", r.common().arn, other.common().arn)
+				return conflictf("%s has the id of %s.", r.common().arn, other.common().arn)
 			}
 		}
 	}
@@ -90,10 +90,10 @@ func (s *Service) checkSameAccount(ctx context.Context, a *accountRecord) error 
 	}
 	switch _, root := s.Root(); {
 	case holder.ID != own.ID, a.ID == root.Principal.AccountID:
-		return clash("This region has another account with the id or the canonical id of %s. Share a new account; "+
+		return conflictf("This region has another account with the id or the canonical id of %s. Share a new account; "+
 			"docs/reference/regions.md explains how to move buckets to it.", a.ID)
 	case own.Closed != 0:
-		return clash("The account %s is closed in this region.", a.ID)
+		return conflictf("The account %s is closed in this region.", a.ID)
 	case own.ID == "":
 		return s.cache.checkAccountQuota()
 	}
@@ -151,7 +151,7 @@ func (s *Service) renameRoot(ctx context.Context, all identities, root *userReco
 			return nil
 		}
 	}
-	return clash("The name of the account's root is taken in this region.")
+	return conflictf("The name of the account's root is taken in this region.")
 }
 
 // planImport adds the differences between the identities of an account and next to b.
@@ -185,7 +185,7 @@ func (d *directory) planImport(b *kv.Batch, account string, next identities) err
 		if entity, ok := r.(record); ok {
 			own = d.byID[entity.common().ID]
 			if other := d.lookup(entity.common().holder()); other != nil && regional(other) {
-				return clash("%s has the name of a service-linked role of this region.", entity.common().arn)
+				return conflictf("%s has the name of a service-linked role of this region.", entity.common().arn)
 			}
 		}
 		keepRegional(r, own)

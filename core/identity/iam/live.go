@@ -22,8 +22,9 @@ func (s *Service) Live(c *Credential) Live {
 	return Live{s, c.Principal.session, c.Principal.AccessKeyID, c.Principal.UserID, c.Secret}
 }
 
-// Follow is like [Service.Live] for a principal. The error is of kind Denied if its access key is revoked already.
-func (s *Service) Follow(ctx context.Context, p Principal) (*Live, error) {
+// TrackPrincipal is like [Service.Live] for a principal. The error is of kind Denied if its access key is revoked
+// already.
+func (s *Service) TrackPrincipal(ctx context.Context, p Principal) (*Live, error) {
 	c := Credential{Principal: p}
 	if p.session == nil {
 		now, err := s.Secret(ctx, p.AccessKeyID)

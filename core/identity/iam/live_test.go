@@ -41,7 +41,7 @@ func TestConnectionEndsWithItsCredentials(t *testing.T) {
 			ctx, c := t.Context(), newSignInCloud(t, fresh(t))
 			all, connections, key := c.credentials(), map[string]*iam.Live{}, c.who.AccessKeyID
 			for name, made := range all {
-				connections[name] = testutil.MustGet(c.Follow(ctx, made.Principal))(t)
+				connections[name] = testutil.MustGet(c.TrackPrincipal(ctx, made.Principal))(t)
 			}
 			var err error
 			switch event {

@@ -14,7 +14,7 @@ import (
 const InvalidMessage errs.Reason = "InvalidAuthorizationMessageException"
 
 const (
-	messagePlace   = "authorization message"
+	messagePurpose = "authorization message"
 	maxMessage     = 10240 // maximum length of the encoded message, as in STS
 	maxMessageText = 64 << 10
 )
@@ -22,7 +22,7 @@ const (
 // SealMessage encrypts the explanation of a refusal. The client gets it, but only users who may call
 // DecodeAuthorizationMessage can read it.
 func (s *Service) SealMessage(text []byte) string {
-	return base64.RawURLEncoding.EncodeToString(s.sealer.Seal(messagePlace, NewSecret(compress(text))))
+	return base64.RawURLEncoding.EncodeToString(s.sealer.Seal(messagePurpose, NewSecret(compress(text))))
 }
 
 func decompress(packed string) ([]byte, error) {
@@ -59,7 +59,7 @@ func (s *Service) OpenMessage(message string) ([]byte, error) {
 	if err != nil {
 		return nil, invalid(err)
 	}
-	packed, err := s.sealer.open(messagePlace, sealed)
+	packed, err := s.sealer.open(messagePurpose, sealed)
 	if err != nil {
 		return nil, invalid(err)
 	}

@@ -24,9 +24,9 @@ const demandForMFA policy.Type = "setting of the server that demands a sign-in w
 type confinement uint8
 
 const (
-	free      confinement = iota
-	enrolling             // a user without a device
-	lockedOut             // a user who has a device, or a role; the person must sign in again
+	unconfined confinement = iota
+	enrolling              // a user without a device
+	lockedOut              // a user who has a device, or a role; the person must sign in again
 )
 
 // confinement returns what a session of a user or a role may do.
@@ -34,7 +34,7 @@ func (m Demand) confinement(d *directory, ses *session, parent record) confineme
 	in := ses.SignIn
 	if in == nil || ses.MFA != 0 || strings.HasPrefix(in.Entity, kinds[KindProvider].idPrefix) ||
 		m != DemandOfAll && (m != DemandOfOperator || in.Account != d.root.Account) {
-		return free
+		return unconfined
 	}
 	if u, ok := parent.(*userRecord); ok && len(u.Devices) == 0 {
 		return enrolling

@@ -52,9 +52,9 @@ func SplitARN(arn string) (account, resource string) {
 // principalElement matches the value of "AWS" in a Principal element.
 var principalElement = regexp.MustCompile(`"AWS"\s*:\s*("[^"]*"|\[[^\]]*\])`)
 
-// WithPresentNames returns a document as AWS shows it: with the new ARN of a renamed user, and the id of a deleted user
+// WithCurrentNames returns a document as AWS shows it: with the new ARN of a renamed user, and the id of a deleted user
 // or role. ids is what Named returned for it.
-func (s *Service) WithPresentNames(document string, ids map[string]string) (string, error) {
+func (s *Service) WithCurrentNames(document string, ids map[string]string) (string, error) {
 	var pairs []string
 	for arn, id := range ids {
 		r, err := s.cache.byARN(arn)

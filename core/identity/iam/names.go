@@ -111,10 +111,10 @@ func alphanumeric(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
 }
 
-// maker generates ids and secrets.
-type maker struct{ random io.Reader }
+// idGenerator generates ids and secrets.
+type idGenerator struct{ random io.Reader }
 
-func (m maker) bytes(n int) ([]byte, error) {
+func (m idGenerator) bytes(n int) ([]byte, error) {
 	b := make([]byte, n)
 	if _, err := io.ReadFull(m.random, b); err != nil {
 		return nil, fmt.Errorf("iam: drawing random bytes: %w", err)
@@ -123,7 +123,7 @@ func (m maker) bytes(n int) ([]byte, error) {
 }
 
 // base32ID returns prefix and n random characters of A-Z2-7, like AWS's ids.
-func (m maker) base32ID(prefix string, n int) (string, error) {
+func (m idGenerator) base32ID(prefix string, n int) (string, error) {
 	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 	b, err := m.bytes(n)
 	for i := range b {
@@ -132,20 +132,20 @@ func (m maker) base32ID(prefix string, n int) (string, error) {
 	return prefix + string(b), err
 }
 
-func (m maker) accessKeyID() (string, error) { return m.base32ID("AKIA", 16) }
+func (m idGenerator) accessKeyID() (string, error) { return m.base32ID("AKIA", 16) }
 
-func (m maker) secret() (Secret, error) {
+func (m idGenerator) secret() (Secret, error) {
 	b, err := m.bytes(30)
 	return NewSecret(base64.StdEncoding.EncodeToString(b)), err
 }
 
-func (m maker) canonicalID() (string, error) {
+func (m idGenerator) canonicalID() (string, error) {
 	b, err := m.bytes(32)
 	return hex.EncodeToString(b), err
 }
 
 // accountID returns 12 random digits. The first is not zero, because people drop leading zeros.
-func (m maker) accountID() (string, error) {
+func (m idGenerator) accountID() (string, error) {
 	b, err := m.bytes(24)
 	if err != nil {
 		return "", err

@@ -37,8 +37,8 @@ func (o *Owners) Uses() []ServiceUse {
 	return slices.Clone(o.uses)
 }
 
-// noteUse adds a decision to the Uses of the principal, if it is about another service.
-func (r *Request) noteUse(refusal error) {
+// recordUse adds a decision to the Uses of the principal, if it is about another service.
+func (r *Request) recordUse(refusal error) {
 	o := r.Principal.Owners
 	if o == nil || r.ResourceAccount == r.Principal.AccountID {
 		return
@@ -66,8 +66,8 @@ func (o *Owners) Accounts() []string {
 	return slices.DeleteFunc(slices.Clone(o.accounts[:]), func(id string) bool { return id == "" })
 }
 
-// noteOwner adds the owner of the resource to the Owners of the principal.
-func (e *evaluation) noteOwner(decision policy.Decision) {
+// recordOwner adds the owner of the resource to the Owners of the principal.
+func (e *evaluation) recordOwner(decision policy.Decision) {
 	o := e.Principal.Owners
 	if o == nil || e.ResourceAccount == e.Principal.AccountID || e.ResourceAccount == "" {
 		return

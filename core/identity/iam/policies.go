@@ -92,7 +92,7 @@ func noPolicy(h Holder, name string) error {
 func parseStored(name string, document []byte, kind policy.Kind) (*policy.Document, error) {
 	doc, err := policy.ParseLeniently(document, kind, policy.Lenience{Repeats: true, IAM: true})
 	if err != nil {
-		return blanket(name, policy.Deny), err
+		return wildcardPolicy(name, policy.Deny), err
 	}
 	doc.Name = name
 	return doc, nil

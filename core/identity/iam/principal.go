@@ -21,15 +21,15 @@ type Principal struct {
 	RoleName    string // the session's role; empty for users
 	UserID      string // AIDA…, the account id for a root, or AROA…:SESSION
 	ARN         string
-	AccessKeyID string    // the access key that signed the request
-	Root        bool      // the root of its account, which no identity policy limits
-	Anonymous   bool      // the request is not signed
-	Service     string    // a service that acts without an account; only statements that name it allow it anything
-	SentCode    bool      // the request itself carried a valid MFA code, as for MFA delete
-	Tags        []Tag     // tags of the user or role, and of the session
-	Issued      time.Time // start of the session
-	Facts       Facts     // the request's condition keys; nil for internal operations
-	Owners      *Owners   // collects the other accounts that the request reaches; may be nil
+	AccessKeyID string      // the access key that signed the request
+	Root        bool        // the root of its account, which no identity policy limits
+	Anonymous   bool        // the request is not signed
+	Service     string      // a service that acts without an account; only statements that name it allow it anything
+	SentCode    bool        // the request itself carried a valid MFA code, as for MFA delete
+	Tags        []Tag       // tags of the user or role, and of the session
+	Issued      time.Time   // start of the session
+	ContextKeys ContextKeys // the request's condition keys; nil for internal operations
+	Owners      *Owners     // collects the other accounts that the request reaches; may be nil
 
 	Budget *Budget // the request's CPU budget; if nil, each decision gets its own
 	// EndpointPolicy is nil unless the request came through a VPC endpoint.
@@ -42,9 +42,9 @@ type Principal struct {
 	confined confinement
 }
 
-// Facts provides the condition keys of a request, in lower case (aws:sourceip), with their values. It is called only if
-// a policy applies, so that other requests avoid the cost.
-type Facts interface {
+// ContextKeys provides the condition keys of a request, in lower case (aws:sourceip), with their values. It is called
+// only if a policy applies, so that other requests avoid the cost.
+type ContextKeys interface {
 	Conditions() map[string][]string
 }
 
@@ -104,7 +104,7 @@ type Request struct {
 	// ResourceAccount is the owner of the resource. Empty means the principal's own account; it is for resources that
 	// do not exist yet or have no owner, as with ListAllMyBuckets.
 	ResourceAccount string
-	// Context holds condition keys that are not in the principal's Facts, such as s3:prefix, in lower case.
+	// Context holds condition keys that are not in the principal's ContextKeys, such as s3:prefix, in lower case.
 	Context map[string][]string
 	// Existing returns Context with the condition keys of the existing object added, those that begin with
 	// ExistingObjectTag. It is nil if there is no object, or if Context has them already. It is called only if a policy
@@ -122,12 +122,12 @@ type Request struct {
 	// PolicyRequired indicates that Policy or Granted must allow the request in the resource's own account too, even to
 	// its root.
 	PolicyRequired bool
-	// ServicesAreAnybody indicates that statements in Policy with the principal "*" apply to services too, as in SQS
-	// and SNS.
-	ServicesAreAnybody bool
+	// WildcardIncludesServices indicates that statements in Policy with the principal "*" apply to services too, as in
+	// SQS and SNS.
+	WildcardIncludesServices bool
 	// ViaService indicates that a service makes the request for the principal.
 	ViaService bool
-	// Weakens indicates that the request removes a retention lock, which cannot be told from its action alone. See
+	// RemovesLock indicates that the request removes a retention lock, which cannot be told from its action alone. See
 	// [Sharing].
-	Weakens bool
+	RemovesLock bool
 }

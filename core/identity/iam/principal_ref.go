@@ -60,10 +60,10 @@ func (s *Service) Principal(_ context.Context, ref PrincipalRef) (Principal, err
 	return Principal{}, e
 }
 
-// RequestKeys are the condition keys of a request, by lower-case name. They implement Facts.
+// RequestKeys are the condition keys of a request, by lower-case name. They implement ContextKeys.
 type RequestKeys map[string][]string
 
-// Conditions implements Facts.
+// Conditions implements ContextKeys.
 func (k RequestKeys) Conditions() map[string][]string { return k }
 
 // Author is the stored identity of the caller who configured background work.
@@ -76,8 +76,8 @@ type Author struct {
 // Author returns the principal with the condition keys of its request.
 func (p *Principal) Author() Author {
 	a := Author{Principal: p.Ref()}
-	if p.Facts != nil {
-		a.Keys = p.Facts.Conditions()
+	if p.ContextKeys != nil {
+		a.Keys = p.ContextKeys.Conditions()
 	}
 	return a
 }
@@ -86,25 +86,26 @@ func (p *Principal) Author() Author {
 // [Budget]. So call Resume again for each round of work.
 func (s *Service) Resume(ctx context.Context, a Author) (Principal, error) {
 	p, err := s.Principal(ctx, a.Principal)
-	p.Facts, p.Budget = a.Keys, new(Budget)
+	p.ContextKeys, p.Budget = a.Keys, new(Budget)
 	return p, err
 }
 
-// Lasting serializes a principal for LastingPrincipal. The result stays valid after the session expires. It includes
-// the request's condition keys, so deferred work cannot bypass a policy condition that applied to the request.
-func (s *Service) Lasting(p *Principal) string {
+// SerializePrincipal serializes a principal for DeserializePrincipal. The result stays valid after the session expires.
+// It includes the request's condition keys, so deferred work cannot bypass a policy condition that applied to the
+// request.
+func (s *Service) SerializePrincipal(p *Principal) string {
 	name := cmp.Or(p.Ref().Session, p.AccessKeyID)
-	if p.Facts == nil {
+	if p.ContextKeys == nil {
 		return name
 	}
-	keys, _ := json.Marshal(p.Facts.Conditions()) // encoding strings cannot fail
+	keys, _ := json.Marshal(p.ContextKeys.Conditions()) // encoding strings cannot fail
 	return name + "\n" + string(keys)
 }
 
-// LastingPrincipal returns the principal for a name that Lasting returned.
-func (s *Service) LastingPrincipal(ctx context.Context, name string) (Principal, error) {
+// DeserializePrincipal returns the principal for a name that SerializePrincipal returned.
+func (s *Service) DeserializePrincipal(ctx context.Context, name string) (Principal, error) {
 	name, text, hasKeys := strings.Cut(name, "\n")
-	p, err := s.lastingPrincipal(ctx, name)
+	p, err := s.deserializePrincipal(ctx, name)
 	if err != nil || !hasKeys {
 		return p, err
 	}
@@ -112,11 +113,11 @@ func (s *Service) LastingPrincipal(ctx context.Context, name string) (Principal,
 	if err := json.Unmarshal([]byte(text), &keys); err != nil {
 		return Principal{}, fmt.Errorf("iam: condition keys of a stored principal: %w", err)
 	}
-	p.Facts = keys
+	p.ContextKeys = keys
 	return p, nil
 }
 
-func (s *Service) lastingPrincipal(ctx context.Context, name string) (Principal, error) {
+func (s *Service) deserializePrincipal(ctx context.Context, name string) (Principal, error) {
 	switch {
 	case strings.HasPrefix(name, "{"):
 		return s.Principal(ctx, PrincipalRef{Session: name})

@@ -111,7 +111,7 @@ func (s *Service) ListRoles(_ context.Context, account string) ([]Role, error) {
 // UpdateRole changes the description and the maximum session length of a role. A nil argument leaves its field
 // unchanged.
 func (s *Service) UpdateRole(ctx context.Context, h Holder, description *string, maxSession *int) error {
-	return describe(ctx, s, h, func(r *roleRecord) error {
+	return updateMetadata(ctx, s, h, func(r *roleRecord) error {
 		if err := checkNotLinked(r); err != nil && maxSession != nil && *maxSession != r.MaxSession {
 			return err
 		}
@@ -140,7 +140,7 @@ func (d *directory) role(r *roleRecord) Role {
 // cache must not be locked. r may be nil.
 func (r *Role) updateNames(s *Service) (err error) {
 	if r != nil {
-		r.Trust, err = s.WithPresentNames(r.Trust, r.named)
+		r.Trust, err = s.WithCurrentNames(r.Trust, r.named)
 		r.named = nil
 	}
 	return err

@@ -55,8 +55,8 @@ func TestSessionIsValidUntilExpiryOrRoleDeletion(t *testing.T) {
 	if may("s3:GetObject") != nil || may("s3:PutObject") == nil {
 		t.Error("the policies of the role do not decide")
 	}
-	for _, later := range []string{s.Lasting(&got.Principal), key.ID} {
-		if p, err := s.LastingPrincipal(ctx, later); err != nil || p.AccountID != account || p.UserID == "" {
+	for _, later := range []string{s.SerializePrincipal(&got.Principal), key.ID} {
+		if p, err := s.DeserializePrincipal(ctx, later); err != nil || p.AccountID != account || p.UserID == "" {
 			t.Errorf("LastingPrincipal(%s) = %+v, %v, want a principal of the account with a user ID", later, p, err)
 		}
 	}

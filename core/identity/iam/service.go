@@ -87,16 +87,16 @@ type Service struct {
 	store  kv.Store
 	sealer *Sealer
 	log    *slog.Logger
-	make   maker
+	make   idGenerator
 	demand Demand
 
 	closures *closure.Set
 	sharing  func(account string) Sharing
 	cache    *cache
 	writer   chan struct{} // held during a change
-	writers  turns         // per-account lock, taken before writer
+	writers  accountLocks  // per-account lock, taken before writer
 	hashing  sync.Mutex    // held while a password is hashed, which takes much memory
-	hashers  turns         // per-account lock, taken before hashing
+	hashers  accountLocks  // per-account lock, taken before hashing
 	sessions sessionCache
 	stop     func() // stops the writer of last-used times and waits for it
 
@@ -120,7 +120,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 		c.Sharing = func(string) Sharing { return Sharing{} }
 	}
 	s := &Service{
-		store: c.Store, sealer: c.Sealer, log: c.Logger, make: maker{c.Random}, writer: make(chan struct{}, 1),
+		store: c.Store, sealer: c.Sealer, log: c.Logger, make: idGenerator{c.Random}, writer: make(chan struct{}, 1),
 		demand: c.DemandMFA, closures: c.Closures, sharing: c.Sharing,
 	}
 	s.MFA = &MFADevices{s}

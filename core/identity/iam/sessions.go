@@ -35,7 +35,7 @@ var (
 const PackedPolicyTooLarge errs.Reason = "PackedPolicyTooLarge"
 
 const (
-	sessionPlace       = "session token"
+	sessionPurpose     = "session token"
 	sessionPrefix      = "ASIA" // prefix of temporary access key ids; users' keys begin with AKIA
 	maxToken           = 4096
 	maxSessionPolicy   = 2048 // characters
@@ -164,7 +164,7 @@ func (s *Service) openToken(token string) (*session, error) {
 	if err != nil {
 		return nil, nil
 	}
-	content, err := s.sealer.open(sessionPlace, sealed)
+	content, err := s.sealer.open(sessionPurpose, sealed)
 	text := []byte(content.Reveal())
 	if packed, ok := strings.CutPrefix(content.Reveal(), packedMark); ok {
 		text, err = decompress(packed)
@@ -343,7 +343,7 @@ func (si *SessionIssuer) issue(
 		text = packedMark + compress([]byte(text))
 	}
 	c := Credential{
-		SessionToken: NewSecret(base64.StdEncoding.EncodeToString(si.iam.sealer.Seal(sessionPlace, NewSecret(text)))),
+		SessionToken: NewSecret(base64.StdEncoding.EncodeToString(si.iam.sealer.Seal(sessionPurpose, NewSecret(text)))),
 	}
 	if c.Utilization() > 100 {
 		return Credential{}, errs.New(errs.Invalid, PackedPolicyTooLarge,
@@ -372,7 +372,7 @@ func (c *Credential) Utilization() int {
 }
 
 // sessionKeyID returns an access key id that contains the account, as AWS's do: five bytes of it, and five random ones.
-func (m maker) sessionKeyID(account string) (string, error) {
+func (m idGenerator) sessionKeyID(account string) (string, error) {
 	n, _ := strconv.ParseUint(account, 10, 64) // it has 12 digits
 	random, err := m.bytes(5)
 	return sessionPrefix +

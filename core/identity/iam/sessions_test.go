@@ -32,7 +32,7 @@ func TestSessionLimitsHoldOnOtherNodes(t *testing.T) {
 	}
 	p := testutil.MustGet(other.Credential(ctx, made.Principal.AccessKeyID, made.SessionToken.Reveal(), time.Now()))(t).
 		Principal
-	if strings.Contains(other.Lasting(&p), made.Secret.Reveal()) {
+	if strings.Contains(other.SerializePrincipal(&p), made.Secret.Reveal()) {
 		t.Error("the stored form of a session has its secret")
 	}
 	may := func(p iam.Principal, action string) bool {
@@ -40,7 +40,7 @@ func TestSessionLimitsHoldOnOtherNodes(t *testing.T) {
 	}
 	for name, p := range map[string]iam.Principal{
 		"token": p, "reference": testutil.MustGet(other.Principal(ctx, p.Ref()))(t),
-		"name": testutil.MustGet(other.LastingPrincipal(ctx, other.Lasting(&p)))(t),
+		"name": testutil.MustGet(other.DeserializePrincipal(ctx, other.SerializePrincipal(&p)))(t),
 	} {
 		if get, put := may(p, "s3:GetObject"), may(p, "s3:PutObject"); !get || put {
 			t.Errorf("by its %s the session may get: %t, put: %t; want only get", name, get, put)

@@ -19,7 +19,7 @@ func shares() share.Rules {
 			}
 			user := []byte(kinds[KindUser].row + root.Account + root.User)
 			for _, row := range [][]byte{key, accountRow(root.Account), user, keyRow(root.Key)} {
-				to.Add(row, share.Everybody)
+				to.Add(row, share.AllNodes)
 			}
 		}
 		return nil

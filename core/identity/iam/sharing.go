@@ -21,15 +21,15 @@ type Sharing struct {
 // guardOfSharing is the policy type shown in denials caused by Sharing.Guarded.
 const guardOfSharing policy.Type = `guard of an account that two regions share; see "aureole region unlock"`
 
-// weakens reports whether a request removes a lock, or can make locked data unreadable.
-func (r *Request) weakens() bool {
+// weakensLock reports whether a request removes a lock, or can make locked data unreadable.
+func (r *Request) weakensLock() bool {
 	switch r.Action {
 	case "s3:BypassGovernanceRetention", "ec2:UnlockSnapshot", "kms:DisableKey", "kms:ScheduleKeyDeletion":
 		return true
 	case "kms:PutKeyPolicy":
 		return !strings.HasSuffix(r.Resource, "*") // "*" comes from CreateKey, whose key does not exist yet
 	}
-	return r.Weakens
+	return r.RemovesLock
 }
 
 // origins returns the account of a principal, and the accounts that its role chain has passed through.
@@ -73,8 +73,9 @@ func (s *Service) checkEntersOperator(who *Principal, role *roleRecord) error {
 		"because an account that two regions share cannot assume roles of the operator's account", who.ARN, role.arn)
 }
 
-// atHome returns a check for update that fails if the account's identities are replicated from another region.
-func (s *Service) atHome(account string) func() error {
+// requireHomeRegion returns a check for update that fails if the account's identities are replicated from another
+// region.
+func (s *Service) requireHomeRegion(account string) func() error {
 	return func() error {
 		if home := s.sharing(account).Home; home != "" {
 			return errs.New(errs.Denied, AccessDenied, "The users, roles, policies and keys of the account %s are "+
@@ -84,10 +85,10 @@ func (s *Service) atHome(account string) func() error {
 	}
 }
 
-// entityAtHome is like atHome. Server certificates and service-linked roles belong to one region.
-func (s *Service) entityAtHome(h Holder) func() error {
+// requireEntityHome is like requireHomeRegion. Server certificates and service-linked roles belong to one region.
+func (s *Service) requireEntityHome(h Holder) func() error {
 	return func() error {
-		refusal := s.atHome(h.Account)()
+		refusal := s.requireHomeRegion(h.Account)()
 		if refusal == nil || h.Kind == KindCertificate {
 			return nil
 		}

@@ -27,9 +27,9 @@ const (
 )
 
 const (
-	codeLifetime = 5 * time.Minute
-	toolSession  = 900 // seconds
-	refreshPlace = "refresh token"
+	codeLifetime   = 5 * time.Minute
+	toolSession    = 900 // seconds
+	refreshPurpose = "refresh token"
 )
 
 var (
@@ -69,7 +69,7 @@ type TokenRequest struct {
 	RefreshToken          Secret
 	DPoPKey               []byte // the key that has signed the request
 	Region                string
-	Facts                 Facts
+	ContextKeys           ContextKeys
 }
 
 // mayDelegate checks that policies allow the delegation, as AWS does.
@@ -106,8 +106,8 @@ func (si *SignIns) Token(ctx context.Context, r TokenRequest) (c Credential, ref
 		if d, err = si.redeem(ctx, &r); err != nil {
 			return c, Secret{}, err
 		}
-		refresh = si.sealToken(refreshPlace, &d)
-	} else if !si.openToken(refreshPlace, refresh, &d) || !bytes.Equal(d.DPoPKey, r.DPoPKey) ||
+		refresh = si.sealToken(refreshPurpose, &d)
+	} else if !si.openToken(refreshPurpose, refresh, &d) || !bytes.Equal(d.DPoPKey, r.DPoPKey) ||
 		d.ClientID != r.ClientID {
 		return c, Secret{}, ended
 	}
@@ -133,7 +133,7 @@ func (si *SignIns) Token(ctx context.Context, r TokenRequest) (c Credential, ref
 	if c, err = s.Sessions.issue(ctx, parent.common(), d.Session, int(min(left-1, toolSession))); err != nil {
 		return Credential{}, Secret{}, err
 	}
-	c.Principal.Facts = r.Facts
+	c.Principal.ContextKeys = r.ContextKeys
 	if err := si.mayDelegate(ctx, c.Principal, "CreateOAuth2Token", r.Region, d.ClientID); err != nil {
 		return Credential{Principal: c.Principal}, Secret{}, err
 	}

@@ -20,7 +20,7 @@ type PasswordSignIn struct {
 	NewPassword Secret // if not empty, it replaces the password
 	Code        Secret // code of an MFA device, if the user has one
 	Source      netip.Addr
-	Facts       Facts // the request's condition keys, for authorizing a password change
+	ContextKeys ContextKeys // the request's condition keys, for authorizing a password change
 }
 
 // WithPassword signs in a user. Unless the password is right, neither the error nor the time taken shows whether the
@@ -68,7 +68,7 @@ func (si *SignIns) WithPassword(ctx context.Context, a PasswordSignIn) (c Creden
 		ses.MFA, err = si.secondFactor(ctx, account, u.ID, a.Code)
 	}
 	if err == nil && !a.NewPassword.IsZero() {
-		who.Facts, who.mfa = a.Facts, ses.MFA
+		who.ContextKeys, who.mfa = a.ContextKeys, ses.MFA
 		in.Proof, err = si.changePassword(ctx, who, u, &a, rules.UsersMayChange)
 	}
 	if err != nil {

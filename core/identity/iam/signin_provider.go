@@ -20,7 +20,7 @@ import (
 const ConsoleClientTag = "console-client-id"
 
 const (
-	flowPlace, identityPlace       = "sign-in flow", "sign-in identity"
+	flowPurpose, identityPurpose   = "sign-in flow", "sign-in identity"
 	flowLifetime, identityLifetime = 15 * time.Minute, 5 * time.Minute
 )
 
@@ -64,7 +64,7 @@ func (si *SignIns) StartWithProvider(ctx context.Context, account, callback stri
 	}
 	f := providerFlow{Flow: oidc.NewFlow(clientID, callback+p.AccountID), Account: p.AccountID, Provider: p.ID}
 	r.URL, err = si.iam.Sessions.verifier.AuthorizationURL(ctx, p.Provider, &f.Flow)
-	r.Token = si.sealFlow(flowPlace, f, flowLifetime)
+	r.Token = si.sealFlow(flowPurpose, f, flowLifetime)
 	return r, err
 }
 
@@ -132,7 +132,7 @@ func (si *SignIns) verify(ctx context.Context, f *providerFlow, p *Provider) (*o
 func (si *SignIns) RolesOfCode(
 	ctx context.Context, r ProviderResponse,
 ) (roles []string, token Secret, account string, err error) {
-	f, p, err := si.openFlow(flowPlace, r.Token)
+	f, p, err := si.openFlow(flowPurpose, r.Token)
 	if err != nil {
 		return nil, token, "", err
 	}
@@ -169,14 +169,14 @@ func (si *SignIns) RolesOfCode(
 		return nil, token, f.Account, errs.New(errs.Denied, AccessDenied,
 			"No role of the account trusts the subject %s of the identity provider.", errs.Clip(id.Subject))
 	}
-	return roles, si.sealFlow(identityPlace, f, identityLifetime), f.Account, nil
+	return roles, si.sealFlow(identityPurpose, f, identityLifetime), f.Account, nil
 }
 
 // WithProvider signs in the holder of a token of RolesOfCode as a role, for the role's maximum session duration.
 func (si *SignIns) WithProvider(
 	ctx context.Context, token Secret, role string, keys map[string][]string,
 ) (c Credential, account string, err error) {
-	f, p, err := si.openFlow(identityPlace, token)
+	f, p, err := si.openFlow(identityPurpose, token)
 	if err != nil {
 		return c, "", err
 	}

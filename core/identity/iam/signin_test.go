@@ -205,9 +205,9 @@ func TestSignInsOfAUserDisplaceOnlyTheirOwnAndExpiredRowsGo(t *testing.T) {
 func TestStoredWorkOutlastsSigningOut(t *testing.T) {
 	ctx, c := t.Context(), newSignInCloud(t, fresh(t))
 	who := testutil.MustGet(c.SignIns.WithKey(ctx, c.who, iam.Secret{}))(t).Principal
-	name := c.Lasting(&who)
+	name := c.SerializePrincipal(&who)
 	testutil.Must(t, c.SignIns.SignOut(ctx, who))
-	if later := testutil.MustGet(c.LastingPrincipal(ctx, name))(t); later.ARN != c.user.ARN {
+	if later := testutil.MustGet(c.DeserializePrincipal(ctx, name))(t); later.ARN != c.user.ARN {
 		t.Errorf("the work is done as %s, want %s", later.ARN, c.user.ARN)
 	}
 }

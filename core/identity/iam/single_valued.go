@@ -42,10 +42,10 @@ var listKeys = map[string]bool{
 	"sts:requestcontextproviders": true, "sts:transitivetagkeys": true,
 }
 
-// isSet reports whether the values of a condition key are one set, which ForAnyValue and ForAllValues compare as a
-// whole. The other keys of IAM and of the action's service take one value. They get several from tags whose keys differ
-// only in case, or from a request that does several things.
-func isSet(key, action string) bool {
+// isMultivalued reports whether the values of a condition key are one set, which ForAnyValue and ForAllValues compare
+// as a whole. The other keys of IAM and of the action's service take one value. They get several from tags whose keys
+// differ only in case, or from a request that does several things.
+func isMultivalued(key, action string) bool {
 	if listKeys[key] || key == "ec2:owner" { // the alias and the id of an image's owner are two names for one value
 		return true
 	}
@@ -60,7 +60,7 @@ func isSet(key, action string) bool {
 
 // pickFrom returns the values of a key that the current decision sees.
 func (e *evaluation) pickFrom(key string, values []string) []string {
-	if len(values) < 2 || isSet(key, e.Action) {
+	if len(values) < 2 || isMultivalued(key, e.Action) {
 		return values
 	}
 	i := slices.IndexFunc(e.picks, func(p pick) bool { return p.key == key })

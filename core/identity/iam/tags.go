@@ -88,7 +88,7 @@ func (s *Service) Tag(ctx context.Context, h Holder, tags []Tag) error {
 	if err := checkTags(tags, exact); err != nil {
 		return err
 	}
-	return describe(ctx, s, h, func(r record) error {
+	return updateMetadata(ctx, s, h, func(r record) error {
 		e := r.common()
 		if e.Tags = mergeTags(e.Tags, tags, exact); len(e.Tags) > MaxTags {
 			return checkTags(e.Tags, exact)
@@ -100,7 +100,7 @@ func (s *Service) Tag(ctx context.Context, h Holder, tags []Tag) error {
 // Untag removes tags from an entity. It is not an error if it does not have them.
 func (s *Service) Untag(ctx context.Context, h Holder, keys []string) error {
 	exact := tagsHaveCase(h.Kind)
-	return describe(ctx, s, h, func(r record) error {
+	return updateMetadata(ctx, s, h, func(r record) error {
 		r.common().Tags = slices.DeleteFunc(r.common().Tags, func(t Tag) bool {
 			return slices.ContainsFunc(keys, func(k string) bool { return t.hasKey(k, exact) })
 		})

@@ -6,25 +6,25 @@ import (
 	"sync"
 )
 
-// turns holds one lock per account. Only a lock that is held or awaited takes memory.
-type turns struct {
+// accountLocks holds one lock per account. Only a lock that is held or awaited takes memory.
+type accountLocks struct {
 	mu        sync.Mutex
-	byAccount map[string]*turn
+	byAccount map[string]*accountLock
 }
 
-type turn struct {
+type accountLock struct {
 	held    chan struct{}
 	callers int
 }
 
 // take acquires an account's lock. Unless there is an error, the caller must call done.
-func (t *turns) take(ctx context.Context, account string) (done func(), err error) {
+func (t *accountLocks) take(ctx context.Context, account string) (done func(), err error) {
 	t.mu.Lock()
 	own := t.byAccount[account]
 	if own == nil {
-		own = (&turn{held: make(chan struct{}, 1)})
+		own = (&accountLock{held: make(chan struct{}, 1)})
 		if t.byAccount == nil {
-			t.byAccount = map[string]*turn{}
+			t.byAccount = map[string]*accountLock{}
 		}
 		t.byAccount[strings.Clone(account)] = own
 	}

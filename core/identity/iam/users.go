@@ -68,7 +68,7 @@ func (s *Service) CreateUser(ctx context.Context, name string, o CreateUserOptio
 		}
 		u, key, err = s.planUser(b, name, o)
 		return err
-	}, s.atHome(o.AccountID), s.cache.keyUnused(o.AccessKeyID, o.AccountID), func() (err error) {
+	}, s.requireHomeRegion(o.AccountID), s.cache.keyUnused(o.AccessKeyID, o.AccountID), func() (err error) {
 		owned, err = s.cache.ownedBy(name)
 		return err
 	})

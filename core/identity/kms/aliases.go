@@ -82,7 +82,7 @@ func (s *Service) MoveAlias(ctx context.Context, account, name, from, to string)
 			b.IfAbsent(row)
 		default:
 			b.IfValue(row, []byte(from))
-			if times.Created, err = s.takeAlias(ctx, b, from, name); err != nil {
+			if times.Created, err = s.removeAlias(ctx, b, from, name); err != nil {
 				return err
 			}
 		}
@@ -105,8 +105,8 @@ func (s *Service) MoveAlias(ctx context.Context, account, name, from, to string)
 	})
 }
 
-// takeAlias removes an alias from the row of its key, and returns the time when the alias was created.
-func (s *Service) takeAlias(ctx context.Context, b *kv.Batch, id, name string) (created int64, err error) {
+// removeAlias removes an alias from the row of its key, and returns the time when the alias was created.
+func (s *Service) removeAlias(ctx context.Context, b *kv.Batch, id, name string) (created int64, err error) {
 	k, err := s.key(ctx, id)
 	if err != nil {
 		return 0, err

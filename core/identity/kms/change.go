@@ -38,9 +38,9 @@ func (s *Service) update(ctx context.Context, of Key, fn func(*key) error) error
 
 // commit commits the batch that plan fills. It retries if a row that plan read has changed meanwhile.
 func (s *Service) commit(ctx context.Context, plan func(*kv.Batch) error) error {
-	defer s.drop()
+	defer s.clearCache()
 	return controlstore.Update(ctx, s.store, "kms.commit", func(b *kv.Batch) error {
-		s.drop()
+		s.clearCache()
 		return plan(b)
 	})
 }

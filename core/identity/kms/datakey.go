@@ -151,7 +151,7 @@ func (s *Service) usable(ctx context.Context, id string) (*key, error) {
 	if err := cmp.Or(s.checkEnabled(k), k.checkSealsDataKeys()); err != nil {
 		return nil, err
 	}
-	s.noteUse(k)
+	s.recordUse(k)
 	return k, nil
 }
 

@@ -187,7 +187,7 @@ func (s *Service) makeManaged(ctx context.Context, account, id, alias string) (*
 	if !errors.Is(err, kv.ErrConditionFailed) {
 		return k, err
 	}
-	s.drop()
+	s.clearCache()
 	if alias == "" {
 		v, err := s.store.Get(ctx, kv.Control, keyRow(id))
 		if err != nil {
@@ -224,7 +224,7 @@ func (s *Service) create(ctx context.Context, id string, rec keyRecord, alias st
 	b.Put(keyRow(id), data)
 	controlstore.AddCondition(ctx, &b)
 	res, err := s.store.Commit(ctx, kv.Control, &b)
-	s.drop()
+	s.clearCache()
 	if failed, ok := errors.AsType[*kv.ConditionError](err); ok && failed.Kind == kv.CondAtMost {
 		return nil, errs.New(errs.Limit, LimitExceeded, "An account can have at most %d keys.", MaxKeys)
 	} else if errors.Is(err, kv.ErrConditionFailed) {

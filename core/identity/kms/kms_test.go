@@ -265,7 +265,7 @@ func TestNoKeyIsDeletedByAClockInDoubt(t *testing.T) {
 		testutil.MustGet(s.ScheduleDeletion(ctx, k, 7))(t)
 		clock.Ahead.Store(int64(400 * 24 * time.Hour))
 		for _, doubt := range []bool{true, false} {
-			clock.InDoubt.Store(doubt)
+			clock.Untrusted.Store(doubt)
 			time.Sleep(61 * time.Minute)
 			if _, err := s.Resolve(ctx, account, k.ID); (err == nil) != doubt {
 				t.Errorf("Resolve returned %v with doubt = %v, want the key only in doubt", err, doubt)

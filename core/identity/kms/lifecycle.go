@@ -145,7 +145,7 @@ func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 			k.NextRotation = now.Unix() + int64(k.RotationDays)*day
 			k.put(&b)
 		}
-		defer s.drop()
+		defer s.clearCache()
 		if _, err := s.store.Commit(ctx, kv.Control, &b); !errors.Is(err, kv.ErrConditionFailed) {
 			return controlstore.Failed("kms.Maintain", err)
 		}

@@ -24,9 +24,11 @@ import (
 // rsaTimeout is how long a call waits for a concurrency slot to generate an RSA key.
 const rsaTimeout = 10 * time.Second
 
-// newRSATurns limits RSA key generation, which can take seconds per key, to a quarter of the CPUs. The spare slot lets
+// newRSASlots limits RSA key generation, which can take seconds per key, to a quarter of the CPUs. The spare slot lets
 // a second account begin at once.
-func newRSATurns() *controller.Turns { return controller.NewTurns(max(1, runtime.GOMAXPROCS(0)/4), 1) }
+func newRSASlots() *controller.FairSemaphore {
+	return controller.NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/4), 1)
+}
 
 // generate returns new material for an account: a secret key, or a private key in PKCS #8.
 func (s *Service) generate(ctx context.Context, account string, of spec) ([]byte, error) {
@@ -47,7 +49,7 @@ func (s *Service) generatePrivate(ctx context.Context, account string, of spec) 
 	case of.rsaBits > 0:
 		ctx, cancel := context.WithTimeout(controller.ForAccount(ctx, account), rsaTimeout)
 		defer cancel()
-		err = s.rsaTurns.Do(ctx, func() error {
+		err = s.rsaSlots.Do(ctx, func() error {
 			private, err = rsa.GenerateKey(rand.Reader, of.rsaBits)
 			return err
 		})

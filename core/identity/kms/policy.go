@@ -121,12 +121,13 @@ func (k *Key) AuthorizeService(ctx context.Context, authorize func(context.Conte
 // Use describes a requested operation on a key.
 type Use struct {
 	Principal *iam.Principal
-	Action    string              // "kms:Decrypt"
-	Via       string              // the service that acts for the principal, "s3" or "ec2"; empty for a direct request
-	Algorithm string              // algorithm of a cryptographic operation; empty means Symmetric
-	Context   map[string]string   // encryption context
-	Grant     *Grant              // the grant that kms:CreateGrant would create
-	Facts     map[string][]string // further condition keys, in lower case
+	Action    string // "kms:Decrypt"
+	// The service that acts for the principal, "s3" or "ec2"; empty for a direct request.
+	Via         string
+	Algorithm   string              // algorithm of a cryptographic operation; empty means Symmetric
+	Context     map[string]string   // encryption context
+	Grant       *Grant              // the grant that kms:CreateGrant would create
+	ContextKeys map[string][]string // further condition keys, in lower case
 }
 
 func (u *Use) operation() string { return strings.TrimPrefix(u.Action, "kms:") }
@@ -187,7 +188,7 @@ func (k *Key) conditions(u *Use) map[string][]string {
 	if u.Via != "" {
 		add("kms:ViaService", viaService(u.Via, k.region))
 	}
-	maps.Copy(c, u.Facts)
+	maps.Copy(c, u.ContextKeys)
 	return c
 }
 

@@ -71,10 +71,10 @@ type Config struct {
 	Region string       // for ARNs; "" means us-east-1
 	Logger *slog.Logger // nil discards the log
 
-	Controllers *controller.Metrics // nil disables metrics
-	Pauses      *controller.Pauses  // the accounts whose keys are neither deleted nor rotated; may be nil
-	Delegate    Delegate            // needed and used only if Sealer is keyless
-	RSATurns    *controller.Turns   // for generating RSA keys; nil means a quarter of the CPUs
+	Controllers *controller.Metrics       // nil disables metrics
+	Pauses      *controller.Pauses        // the accounts whose keys are neither deleted nor rotated; may be nil
+	Delegate    Delegate                  // needed and used only if Sealer is keyless
+	RSASlots    *controller.FairSemaphore // for generating RSA keys; nil means a quarter of the CPUs
 }
 
 // Service manages the keys. It is safe for concurrent use. Close it before its store.
@@ -87,7 +87,7 @@ type Service struct {
 	index  *controlstore.Index
 
 	delegate Delegate // nil unless the sealer is keyless
-	rsaTurns *controller.Turns
+	rsaSlots *controller.FairSemaphore
 	uses     *controller.Controller[usedKey]
 
 	gen    atomic.Uint64 // incremented when the cache is cleared; values that were read before must not be cached
@@ -123,7 +123,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	s := &Service{pauses: c.Pauses, store: c.Store, sealer: c.Sealer, region: c.Region, log: c.Logger}
-	s.rsaTurns = cmp.Or(c.RSATurns, newRSATurns())
+	s.rsaSlots = cmp.Or(c.RSASlots, newRSASlots())
 	var err error
 	s.index, err = controlstore.OpenIndex(ctx, c.Store, c.Logger, "keys",
 		map[string]controlstore.Indexer{rowKey: indexKey})
@@ -136,7 +136,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	// Background work runs until Close, so it must not be canceled with Open's ctx.
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.cancel = cancel
-	s.done.Go(func() { controlstore.Invalidate(background, s.store, s.log, s.drop, s.changed) })
+	s.done.Go(func() { controlstore.Invalidate(background, s.store, s.log, s.clearCache, s.changed) })
 	if s.delegate == nil {
 		s.uses = controller.New(controller.Config[usedKey]{
 			Name: "kms-key-usage", Reconcile: s.storeUse, Logger: s.log, Metrics: c.Controllers,
@@ -175,15 +175,15 @@ func (s *Service) key(ctx context.Context, id string) (*key, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.keep(gen, string(row), k)
+	s.cachePut(gen, string(row), k)
 	return k, nil
 }
 
 // maxCached is the number of insertions after which the cache is cleared.
 const maxCached = 16 << 10
 
-// keep caches a value, unless the cache was cleared since gen was read.
-func (s *Service) keep(gen uint64, row string, value any) {
+// cachePut caches a value, unless the cache was cleared since gen was read.
+func (s *Service) cachePut(gen uint64, row string, value any) {
 	if s.added.Add(1)%maxCached == 0 {
 		s.cached.Clear()
 	}
@@ -193,8 +193,8 @@ func (s *Service) keep(gen uint64, row string, value any) {
 	}
 }
 
-// drop clears the cache.
-func (s *Service) drop() {
+// clearCache clears the cache.
+func (s *Service) clearCache() {
 	s.gen.Add(1)
 	s.cached.Clear()
 }
@@ -202,7 +202,7 @@ func (s *Service) drop() {
 // changed clears the cache if the row belongs to this package. Keys are few and change rarely.
 func (s *Service) changed(row []byte) {
 	if bytes.HasPrefix(row, []byte(rowPrefix)) {
-		s.drop()
+		s.clearCache()
 	}
 }
 
@@ -228,7 +228,7 @@ func (s *Service) lookup(ctx context.Context, row []byte) (string, error) {
 		return "", controlstore.Failed("kms.alias", err)
 	}
 	id := string(v.Data)
-	s.keep(gen, string(row), id)
+	s.cachePut(gen, string(row), id)
 	return id, nil
 }
 

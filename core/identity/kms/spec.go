@@ -144,7 +144,7 @@ func (s *Service) CheckUse(k Key, u Use) error {
 	if err := s.checkUsable(k.key); err != nil {
 		return err
 	}
-	s.noteUse(k.key)
+	s.recordUse(k.key)
 	switch operation := u.operation(); {
 	case usageFor(operation) != k.Usage:
 		return wrongUsage("%s key usage is %s which is not valid for %s.", k.ARN, k.Usage, operation)

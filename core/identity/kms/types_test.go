@@ -88,9 +88,9 @@ func TestRowsOfKeysKeepTheirSchemas(t *testing.T) {
 
 func TestAccountsTakeTurnsToGenerateRSAKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns := controller.NewTurns(1, 1)
+		turns := controller.NewFairSemaphore(1, 1)
 		s := testutil.MustGet(kms.Open(ctx,
-			kms.Config{Store: localtest.Open(t, vfs.NewMem()), Sealer: newSealer(t), RSATurns: turns}))(t)
+			kms.Config{Store: localtest.Open(t, vfs.NewMem()), Sealer: newSealer(t), RSASlots: turns}))(t)
 		defer s.Close()
 		testutil.Must(t, turns.Do(controller.ForAccount(ctx, account), func() error { // the account is generating a key
 			if _, err := s.CreateKey(ctx, newKey("RSA_2048", kms.ForSignatures)); errs.ReasonOf(err) != kms.Throttled {

@@ -13,8 +13,8 @@ import (
 // slow, so LastUsed is written in the background, and at most once a day. It is 0 for a key of an older release that
 // has not been used since the upgrade.
 
-// noteUse records a cryptographic operation.
-func (s *Service) noteUse(k *key) {
+// recordUse records a cryptographic operation.
+func (s *Service) recordUse(k *key) {
 	if k.Account != "" && time.Now().Unix()-k.LastUsed >= day {
 		s.uses.Add(usedKey{k.Account, k.id})
 	}

@@ -128,12 +128,12 @@ func (k *Keyring) Start(ctx context.Context) error {
 		return nil
 	}
 	sub := &kv.Subscription{Store: k.cfg.Store, Logger: k.cfg.Logger, Cache: true}
-	sub.List = func(ctx context.Context) error { return k.follow(ctx, k.cfg.Store) }
+	sub.List = func(ctx context.Context) error { return k.apply(ctx, k.cfg.Store) }
 	sub.Apply = func(ctx context.Context, ev kv.Event) error {
 		if !slices.ContainsFunc(ev.Puts, func(p kv.KV) bool { return string(p.Key) == Row }) {
 			return nil
 		}
-		return k.follow(ctx, k.cfg.Local)
+		return k.apply(ctx, k.cfg.Local)
 	}
 	if err := sub.Start(ctx); err != nil {
 		return err
@@ -143,8 +143,8 @@ func (k *Keyring) Start(ctx context.Context) error {
 	return nil
 }
 
-// follow reads [Row] and activates its key versions.
-func (k *Keyring) follow(ctx context.Context, from kv.Store) error {
+// apply reads [Row] and activates its key versions.
+func (k *Keyring) apply(ctx context.Context, from kv.Store) error {
 	_, err := k.load(ctx, from)
 	return err
 }

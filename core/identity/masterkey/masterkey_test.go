@@ -61,10 +61,10 @@ type shared struct {
 	files   map[string]*files
 }
 
-func (s *shared) Alone() bool                                             { return s.alone }
+func (s *shared) Standalone() bool                                        { return s.alone }
 func (s *shared) Coordinate(ctx context.Context, f func(context.Context)) { f(ctx) }
 func (s *shared) Coordinates(context.Context) bool                        { return true }
-func (s *shared) Version() kv.Version                                     { return kv.ProgramVersion }
+func (s *shared) Version() kv.Version                                     { return kv.BinaryVersion }
 func (s *shared) Track(*kv.Subscription, bool)                            {}
 
 func (s *shared) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
@@ -81,7 +81,7 @@ func newStore(t *testing.T, alone bool) *shared {
 	}
 	s.commits.Store(1e9)
 	testutil.Must(t, cluster.ChangeRoster(t.Context(), s, func(r *cluster.Roster) error {
-		r.Version = kv.ProgramVersion
+		r.Version = kv.BinaryVersion
 		for _, id := range []string{"a", "b", "c"} {
 			r.Nodes = append(r.Nodes, cluster.NodeInfo{ID: id, Name: id, Key: peertest.Key(id).Public()})
 			s.files[id] = &files{keys: [][]byte{firstKey}}

@@ -83,7 +83,7 @@ func (t *Rotator) Status(ctx context.Context) (Status, error) {
 
 // holders returns the nodes for which the key is wrapped.
 func holders(store kv.Store, r *cluster.Roster) []cluster.NodeInfo {
-	if kv.Alone(store) {
+	if kv.Standalone(store) {
 		return nil
 	}
 	return slices.DeleteFunc(r.Current(), func(m cluster.NodeInfo) bool { return m.Restricted })

@@ -74,10 +74,10 @@ func planShare(tx table.Tx, id string) error {
 	return accounts.Put(tx, id, new(accountRecord))
 }
 
-// Follow creates an account that the peer shares, and replicates it from then on. With replace, the account may exist
-// here from an earlier pair: it keeps its data, and gets the identities of the peer.
-func (s *Service) Follow(ctx context.Context, id string, replace bool) error {
-	now := s.now()
+// ReplicateAccount creates an account that the peer shares, and replicates it from then on. With replace, the account
+// may exist here from an earlier pair: it keeps its data, and gets the identities of the peer.
+func (s *Service) ReplicateAccount(ctx context.Context, id string, replace bool) error {
+	now := s.currentState()
 	if now.Peer == nil {
 		return notPaired()
 	}
@@ -94,7 +94,7 @@ func (s *Service) Follow(ctx context.Context, id string, replace bool) error {
 // Unshare stops sharing an account and lifts its guard (the protection of its retention locks and KMS keys). Each
 // region keeps the account as it is.
 func (s *Service) Unshare(ctx context.Context, id string) error {
-	if _, ok := s.now().accounts[id]; !ok {
+	if _, ok := s.currentState().accounts[id]; !ok {
 		return notShared(id)
 	}
 	return s.update(ctx, func(tx table.Tx, _ *pairRecord) error { return accounts.Delete(tx, id) })
@@ -139,9 +139,9 @@ func (s *Service) LiftGuard(ctx context.Context, id string, d time.Duration) err
 }
 
 // Recover revokes the credentials of an account that the previous peer knows or may have made, and returns a new access
-// key of the account's root. The regions must first be unpaired with [Service.Cut].
+// key of the account's root. The regions must first be unpaired with [Service.Unpair].
 func (s *Service) Recover(ctx context.Context, id string) (iam.AccessKey, error) {
-	if a, ok := s.now().accounts[id]; !ok {
+	if a, ok := s.currentState().accounts[id]; !ok {
 		return iam.AccessKey{}, notShared(id)
 	} else if !a.Cut {
 		return iam.AccessKey{}, errs.New(errs.Conflict, "",

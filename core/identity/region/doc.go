@@ -13,7 +13,7 @@
 //   - The peer knows the access keys of those accounts. So they are guarded: IAM denies every request that would weaken
 //     their retention locks or KMS keys. The guard remains after unpairing, because the former peer still knows the
 //     access keys. Only this region's operator can lift it.
-//   - [Service.Cut], [Service.MakeHome] and [Service.Recover] need nothing from the peer.
+//   - [Service.Unpair], [Service.MakeHome] and [Service.Recover] need nothing from the peer.
 //
 // The package knows no buckets or snapshots.
 package region

@@ -82,7 +82,7 @@ func (e Endpoint[Request, Response]) Call(
 	ctx context.Context, s *Service, account string, in *Request, body io.Reader,
 ) (*Response, error) {
 	out := new(Response)
-	stream, err := s.call(ctx, s.now().Peer, call{e.Name, account, in, out, body, 0})
+	stream, err := s.call(ctx, s.currentState().Peer, call{e.Name, account, in, out, body, 0})
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (e Endpoint[Request, Response]) Open(
 	ctx context.Context, s *Service, account string, in *Request,
 ) (*Response, io.ReadCloser, error) {
 	out := new(Response)
-	stream, err := s.call(ctx, s.now().Peer, call{e.Name, account, in, out, nil, e.MaxBody})
+	stream, err := s.call(ctx, s.currentState().Peer, call{e.Name, account, in, out, nil, e.MaxBody})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -116,7 +116,7 @@ type failure struct {
 }
 
 func (s *Service) call(ctx context.Context, to *Site, c call) (_ io.ReadCloser, err error) {
-	if to == nil || c.account != "" && !s.now().shares(c.account) {
+	if to == nil || c.account != "" && !s.currentState().shares(c.account) {
 		return nil, unavailable(errNotShared)
 	}
 	t := s.link.begin(ctx, c.account)

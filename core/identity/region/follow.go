@@ -49,7 +49,7 @@ var errChanged = errs.New(errs.Conflict, "", "The sharing of the account has cha
 func (s *Service) serveHeartbeat(
 	context.Context, string, *struct{}, io.Reader,
 ) (*heartbeatResponse, io.ReadCloser, error) {
-	return &heartbeatResponse{s.cfg.Name, [2]kv.Index{s.cfg.IAM.Version(), s.now().index}}, nil, nil
+	return &heartbeatResponse{s.cfg.Name, [2]kv.Index{s.cfg.IAM.Version(), s.currentState().index}}, nil, nil
 }
 
 func (s *Service) serveAccount(
@@ -68,7 +68,7 @@ func (s *Service) serveAccount(
 }
 
 func (s *Service) ownClaim(ctx context.Context, id string) (c *claim, identities []byte, err error) {
-	now := s.now()
+	now := s.currentState()
 	if !now.shares(id) {
 		return nil, nil, errs.New(errs.NotFound, "", `%s does not share the account. Run "aureole region share" in `+
 			`its home, and "aureole region follow" in the other region.`, s.cfg.Name)
@@ -87,7 +87,7 @@ func (s *Service) heartbeat(ctx context.Context) (*heartbeatResponse, error) {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, unavailable(fmt.Errorf("no response within %v", controlTimeout))
 	}
-	if peer := s.now().Peer; err == nil && peer != nil && beat.Name != peer.Name {
+	if peer := s.currentState().Peer; err == nil && peer != nil && beat.Name != peer.Name {
 		return nil, fmt.Errorf("the paired region %s is now named %s; change its --region back, or pair again",
 			peer.Name, errs.Clip(beat.Name))
 	}
@@ -137,7 +137,7 @@ func (s *Service) watch(ctx context.Context, seen *[3]kv.Index, add func(string)
 	if err := s.cfg.State.CatchUp(ctx); err != nil {
 		return controller.Result{}, err
 	}
-	now := s.now()
+	now := s.currentState()
 	if now.Peer == nil {
 		return controller.Result{}, nil
 	}
@@ -158,7 +158,7 @@ func (s *Service) watch(ctx context.Context, seen *[3]kv.Index, add func(string)
 // reconcile pulls the identities of an account from the peer if the peer is its home region, or wins when both claim to
 // be: the higher epoch wins, then the lower region name.
 func (s *Service) reconcile(ctx context.Context, id string) error {
-	now := s.now()
+	now := s.currentState()
 	if !now.shares(id) {
 		return nil
 	}
@@ -201,7 +201,7 @@ func (s *Service) pull(ctx context.Context, id string, before *snapshot) error {
 		return err
 	}
 	err = s.cfg.IAM.ImportAccount(budget.For(ctx, "ImportAccount"), id, identities, func(b *kv.Batch) error {
-		now := s.now()
+		now := s.currentState()
 		if now.accounts[id].revision != old.revision || !now.isPeer(before.Peer.Key) {
 			return errChanged
 		}

@@ -136,14 +136,14 @@ func TestOnlyThePeerCallsAndOnlyForSharedAccounts(t *testing.T) {
 		}
 	}
 	invited := testutil.MustGet(parseToken(testutil.MustGet(stranger.CreateToken(ctx, Reach{}, nil))(t)))(t)
-	siteA := b.now().Peer
+	siteA := b.currentState().Peer
 	refused("a stranger", stranger, siteA, account)
 	refused("a stranger at a region with a token", b, &invited.Site, account)
 	refused("a call to a server with another key", b, &Site{Addresses: siteA.Addresses, Key: invited.Key}, account)
 	refused("a call for no account", b, siteA, "")
 	refused("a call for the operator", b, siteA, a.operator())
 	testutil.MustGet(probe.Call(ctx, b, account, new(""), nil))(t)
-	testutil.Must(t, a.Cut(ctx))
+	testutil.Must(t, a.Unpair(ctx))
 	refused("an open connection after a cut", b, siteA, account)
 	if !a.cfg.State.Sharing(account).Guarded {
 		t.Error("the guard has ended with the pair")

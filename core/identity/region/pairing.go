@@ -165,19 +165,19 @@ func (s *Service) Pair(ctx context.Context, text string, r Reach) error {
 	if err := s.checkPeer(&t.Site); err != nil {
 		return err
 	}
-	t.Accounts = slices.DeleteFunc(t.Accounts, s.now().shares)
+	t.Accounts = slices.DeleteFunc(t.Accounts, s.currentState().shares)
 	for _, id := range t.Accounts {
 		if err := s.checkAbsent(ctx, id); err != nil {
 			return err
 		}
 	}
-	if !s.now().isPeer(t.Key) {
+	if !s.currentState().isPeer(t.Key) {
 		if err := s.redeem(ctx, &t, r); err != nil {
 			return err
 		}
 	}
 	for _, id := range t.Accounts {
-		if err := s.Follow(ctx, id, false); err != nil {
+		if err := s.ReplicateAccount(ctx, id, false); err != nil {
 			return errs.New(errs.Conflict, "", "The regions are paired, but the account %s is not replicated yet: %s "+
 				"Then repeat this command.", id, explain(err))
 		}
@@ -209,7 +209,7 @@ func (s *Service) redeem(ctx context.Context, t *token, r Reach) error {
 
 func (s *Service) servePair(ctx context.Context, _ string, in *token, _ io.Reader) (*struct{}, io.ReadCloser, error) {
 	in.Key = ctx.Value(callerKey{}).(ed25519.PublicKey)
-	if s.now().isPeer(in.Key) { // the first response was lost
+	if s.currentState().isPeer(in.Key) { // the first response was lost
 		return nil, nil, nil
 	}
 	return nil, nil, s.update(ctx, func(tx table.Tx, p *pairRecord) error {
@@ -226,10 +226,10 @@ func (s *Service) servePair(ctx context.Context, _ string, in *token, _ io.Reade
 	})
 }
 
-// Cut unpairs the regions and revokes any pairing token, without contacting the peer. Calls in progress fail. This
+// Unpair unpairs the regions and revokes any pairing token, without contacting the peer. Calls in progress fail. This
 // region becomes the home of all accounts that were shared. They stay guarded, because the other region still knows
 // their keys.
-func (s *Service) Cut(ctx context.Context) error {
+func (s *Service) Unpair(ctx context.Context) error {
 	return s.update(ctx, func(tx table.Tx, p *pairRecord) error {
 		*p = pairRecord{Limit: p.Limit}
 		for row, err := range accounts.List(tx.View, "", table.Range{}) {

@@ -65,7 +65,7 @@ func (s *Service) Serve(ctx context.Context, listener net.Listener, catchUp func
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
 	err := server.Serve(tls.NewListener(listener, s.link.tlsConfig(func(key ed25519.PublicKey) bool {
-		now := s.now()
+		now := s.currentState()
 		return now.isPeer(key) || now.Invitation.valid()
 	})))
 	if !errors.Is(err, http.ErrServerClosed) {
@@ -76,7 +76,7 @@ func (s *Service) Serve(ctx context.Context, listener net.Listener, catchUp func
 
 // admit serves a call if its caller may make it.
 func (s *Service) admit(w http.ResponseWriter, r *http.Request) {
-	now, account := s.now(), r.Header.Get(accountHeader)
+	now, account := s.currentState(), r.Header.Get(accountHeader)
 	switch h, known := s.handlers[r.URL.Path]; {
 	case !known:
 		refuse(w, "the other region does not support this call; run the same version of Aureole in both regions")

@@ -53,7 +53,7 @@ func NewService(c Config) *Service {
 	return s
 }
 
-func (s *Service) now() *snapshot {
+func (s *Service) currentState() *snapshot {
 	if s == nil {
 		return new(snapshot)
 	}
@@ -62,7 +62,7 @@ func (s *Service) now() *snapshot {
 
 // Peer returns the paired region if an account is shared with it or is the operator's, and nil otherwise.
 func (s *Service) Peer(account string) *Site {
-	if now := s.now(); now.Peer != nil && (now.shares(account) || account == s.operator()) {
+	if now := s.currentState(); now.Peer != nil && (now.shares(account) || account == s.operator()) {
 		return now.Peer
 	}
 	return nil
@@ -70,7 +70,7 @@ func (s *Service) Peer(account string) *Site {
 
 // PeerOf returns the name of the paired region if an account is shared with it, and "" otherwise.
 func (s *Service) PeerOf(_ context.Context, account string) (string, error) {
-	if now := s.now(); now.shares(account) {
+	if now := s.currentState(); now.shares(account) {
 		return now.Peer.Name, nil
 	}
 	return "", nil
@@ -135,7 +135,7 @@ type AccountStatus struct {
 
 // Status asks the peer, and returns the state of the pair.
 func (s *Service) Status(ctx context.Context) Status {
-	now := s.now()
+	now := s.currentState()
 	status := Status{
 		Region: s.cfg.Name, Peer: now.Peer, Limit: now.Limit, Accounts: make([]AccountStatus, len(now.accounts)),
 	}

@@ -82,7 +82,7 @@ type snapshot struct {
 // OpenState reads the rows and then watches the metadata store, until Close is called.
 func OpenState(ctx context.Context, store kv.Store, log *slog.Logger) (_ *State, err error) {
 	s := &State{store: store, log: log}
-	s.Follower, err = controlstore.Follow(ctx, store, log, controlstore.Memory{
+	s.Follower, err = controlstore.LoadAndWatch(ctx, store, log, controlstore.Memory{
 		Prefix: rowPrefix, What: "the paired region", Load: s.load, Apply: s.apply,
 	})
 	if err != nil {

@@ -37,12 +37,12 @@ type Config struct {
 // Ledger tracks the bytes that are charged to each account for its rows. It is safe for concurrent use. Close it before
 // its store.
 type Ledger struct {
-	cfg      Config
-	families [256][]family     // by the first byte; the longest prefixes first
-	usual    family            // default family of the rows without a declaration
-	counting *controller.Turns // held by count
-	seed     maphash.Seed
-	follower *controlstore.Follower
+	cfg           Config
+	families      [256][]family             // by the first byte; the longest prefixes first
+	defaultFamily family                    // default family of the rows without a declaration
+	counting      *controller.FairSemaphore // held by count
+	seed          maphash.Seed
+	follower      *controlstore.Follower
 
 	mu       sync.Mutex
 	book     *book
@@ -94,7 +94,8 @@ type charge struct {
 // Open loads the charges, and then watches the metadata store.
 func Open(ctx context.Context, c Config) (_ *Ledger, err error) {
 	c.Remembered = cmp.Or(c.Remembered, defaultRemembered)
-	l := &Ledger{cfg: c, seed: maphash.MakeSeed(), reserved: map[string]int64{}, counting: controller.NewTurns(1, 0)}
+	l := &Ledger{cfg: c, seed: maphash.MakeSeed(), reserved: map[string]int64{},
+		counting: controller.NewFairSemaphore(1, 0)}
 	declare := func(f family) {
 		all := append([]family{f}, l.families[f.Prefix[0]]...)
 		slices.SortStableFunc(all, func(a, b family) int { return len(b.Prefix) - len(a.Prefix) })
@@ -110,7 +111,7 @@ func Open(ctx context.Context, c Config) (_ *Ledger, err error) {
 	}
 	table := derived.Open(c.Store, "budget", "")
 	l.book = &book{table: table}
-	l.follower, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{
+	l.follower, err = controlstore.LoadAndWatch(ctx, c.Store, c.Logger, controlstore.Memory{
 		What: "the sizes of records", LoadView: l.load, Apply: l.apply, Table: table, Awaited: true,
 	})
 	if err != nil {
@@ -223,7 +224,7 @@ func (l *Ledger) idOf(f *family, key []byte) rowID {
 
 func (l *Ledger) family(key []byte) *family {
 	if len(key) == 0 {
-		return &l.usual
+		return &l.defaultFamily
 	}
 	all := l.families[key[0]]
 	for i := range all {
@@ -232,7 +233,7 @@ func (l *Ledger) family(key []byte) *family {
 			return &all[i]
 		}
 	}
-	return &l.usual
+	return &l.defaultFamily
 }
 
 // price returns the charge for a row, which is zero if the row is not charged to any account. known is false if the row

@@ -78,15 +78,15 @@ func (l *Ledger) forget() {
 // between accounts, because an account with more rows than the Ledger caches can have them counted repeatedly.
 func (l *Ledger) count(ctx context.Context, id string) (used int64, err error) {
 	err = l.counting.Do(controller.ForAccount(ctx, id), func() (err error) {
-		used, err = l.countInTurn(ctx, id)
+		used, err = l.countWithSlot(ctx, id)
 		return err
 	})
 	return used, err
 }
 
-// countInTurn implements count. It reads the rows without holding l.mu, and then applies the changes committed
+// countWithSlot implements count. It reads the rows without holding l.mu, and then applies the changes committed
 // meanwhile.
-func (l *Ledger) countInTurn(ctx context.Context, id string) (int64, error) {
+func (l *Ledger) countWithSlot(ctx context.Context, id string) (int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.book.account(id).accuracy != exact { // more than once only if the book is replaced

@@ -8,9 +8,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// removing holds the prefixes of the actions that free space or revoke access by deleting a resource or changing its
-// state. AWS uses these verbs consistently, so a new action is usually covered by its name.
-var removing = [...]string{
+// removalVerbs holds the prefixes of the actions that free space or revoke access by deleting a resource or changing
+// its state. AWS uses these verbs consistently, so a new action is usually covered by its name.
+var removalVerbs = [...]string{
 	"Abort", "BatchDelete", "Cancel", "Close", "Deactivate", "Delete", "Deregister", "Detach", "Disable",
 	"Disassociate", "Purge", "Reject", "Release", "Remove", "Reset", "Retire", "Revoke", "Stop", "Suspend",
 	"Terminate", "Unassign", "Unlabel", "Unlock", "Unsubscribe", "Untag",
@@ -55,7 +55,7 @@ func reserveFor(action string) kv.Reserve {
 		"AddDevice", "ChangeDevice", "ChangeNode", "ConfirmClock", "ForgetBackups", "ReplaceDevice", "SetRingMovement":
 		return kv.ReserveAll
 	}
-	if slices.ContainsFunc(removing[:], func(verb string) bool { return strings.HasPrefix(action, verb) }) {
+	if slices.ContainsFunc(removalVerbs[:], func(verb string) bool { return strings.HasPrefix(action, verb) }) {
 		return kv.ReserveAll
 	}
 	return kv.ReserveNone

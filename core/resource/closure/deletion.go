@@ -73,7 +73,7 @@ func (s *Service) remove(ctx context.Context, r *Record) error {
 		if errors.Is(err, ErrLocked) {
 			kept = append(kept, h.Name+" with locks")
 		} else if !done || err != nil {
-			return errors.Join(err, s.noteProgress(ctx, r, h.Name, err))
+			return errors.Join(err, s.recordProgress(ctx, r, h.Name, err))
 		}
 	}
 	if err := s.removeRows(ctx, r.account, kept != nil); err != nil {
@@ -89,8 +89,8 @@ func (s *Service) remove(ctx context.Context, r *Record) error {
 	return nil
 }
 
-// noteProgress records which resources the deletion is waiting for. failure may be nil.
-func (s *Service) noteProgress(ctx context.Context, r *Record, resources string, failure error) error {
+// recordProgress records which resources the deletion is waiting for. failure may be nil.
+func (s *Service) recordProgress(ctx context.Context, r *Record, resources string, failure error) error {
 	next := *r
 	next.Waiting = resources
 	if failure != nil {

@@ -27,7 +27,7 @@ func TestRetainedAccountIsDeletedAfterItsWaitingPeriodByATrustedClock(t *testing
 		defer store.Close()
 		s := &closure.Service{
 			Store: store, Logger: log, Declared: closure.Declaration(),
-			Closed: testutil.MustGet(closure.Follow(ctx, store, log))(t),
+			Closed: testutil.MustGet(closure.Watch(ctx, store, log))(t),
 			Quotas: testutil.MustGet(quota.Open(ctx, quota.Config{Store: store}))(t),
 			Hooks: []closure.Hooks{{Survey: func(_ context.Context, _ string, to *closure.Inventory) error {
 				to.SharedKeys = []string{"key"}
@@ -59,9 +59,9 @@ func TestRetainedAccountIsDeletedAfterItsWaitingPeriodByATrustedClock(t *testing
 		testutil.Must(t, s.Delete(ctx, account, 7))
 		store.Ahead.Store(int64(5 * day))
 		wantNextDay("after six days", closure.Retained)
-		store.InDoubt.Store(true)
+		store.Untrusted.Store(true)
 		wantNextDay("during clock skew", closure.Retained)
-		store.InDoubt.Store(false)
+		store.Untrusted.Store(false)
 		wantNextDay("after eight days", "")
 	})
 }

@@ -106,10 +106,10 @@ type Set struct {
 	states atomic.Pointer[map[string]State] // a change replaces the map
 }
 
-// Follow reads the rows and then watches the metadata store, until Close is called.
-func Follow(ctx context.Context, store kv.Store, log *slog.Logger) (_ *Set, err error) {
+// Watch reads the rows and then watches the metadata store, until Close is called.
+func Watch(ctx context.Context, store kv.Store, log *slog.Logger) (_ *Set, err error) {
 	s := new(Set)
-	s.Follower, err = controlstore.Follow(ctx, store, log, controlstore.Memory{
+	s.Follower, err = controlstore.LoadAndWatch(ctx, store, log, controlstore.Memory{
 		Prefix: "closure.", What: "closed accounts", Load: s.load, Apply: s.apply,
 	})
 	if err != nil {

@@ -183,7 +183,7 @@ func (m *memory) holds(t *testing.T, want map[string]string) {
 func follow(t *testing.T, s kv.Store) (*controlstore.Follower, *memory) {
 	t.Helper()
 	m := &memory{}
-	f := testutil.MustGet(controlstore.Follow(t.Context(), s, slog.New(slog.DiscardHandler),
+	f := testutil.MustGet(controlstore.LoadAndWatch(t.Context(), s, slog.New(slog.DiscardHandler),
 		controlstore.Memory{Prefix: "a.", What: "letters", Load: m.load, Apply: m.apply}))(t)
 	t.Cleanup(f.Close)
 	return f, m
@@ -241,7 +241,7 @@ func TestFollowerStops(t *testing.T) {
 
 func TestFollowRefusesRowsThatDoNotLoad(t *testing.T) {
 	bad := errors.New("bad row")
-	_, err := controlstore.Follow(t.Context(), openStore(t), slog.New(slog.DiscardHandler), controlstore.Memory{
+	_, err := controlstore.LoadAndWatch(t.Context(), openStore(t), slog.New(slog.DiscardHandler), controlstore.Memory{
 		Prefix: "a.", What: "letters", Load: func(kv.Iterator, kv.Index) error { return bad },
 		Apply: func(kv.Event) {}})
 	if !errors.Is(err, bad) || !strings.Contains(err.Error(), "letters") {

@@ -46,9 +46,9 @@ type Follower struct {
 	}
 }
 
-// Follow loads the rows and then watches the metadata store, until Close is called or the metadata store is closed. ctx
-// applies to the first loading only.
-func Follow(ctx context.Context, store kv.Store, log *slog.Logger, mem Memory) (*Follower, error) {
+// LoadAndWatch loads the rows and then watches the metadata store, until Close is called or the metadata store is
+// closed. ctx applies to the first loading only.
+func LoadAndWatch(ctx context.Context, store kv.Store, log *slog.Logger, mem Memory) (*Follower, error) {
 	f := &Follower{store: store, mem: mem, stopped: make(chan struct{})}
 	f.mu.moved = make(chan struct{})
 	sub := kv.Subscription{
@@ -67,7 +67,7 @@ func Follow(ctx context.Context, store kv.Store, log *slog.Logger, mem Memory) (
 	go func() {
 		defer close(f.stopped)
 		if mem.Table != nil {
-			mem.Table.Follow(run, &sub)
+			mem.Table.Subscribe(run, &sub)
 		} else {
 			sub.Run(run)
 		}

@@ -76,7 +76,7 @@ func (x *Index) open(ctx context.Context) (err error) {
 		return nil
 	}
 	x.table = derived.Open(x.store, x.what, "")
-	x.rows, err = Follow(ctx, x.store, x.log, Memory{
+	x.rows, err = LoadAndWatch(ctx, x.store, x.log, Memory{
 		What: x.what, LoadView: x.load, Apply: x.apply, Table: x.table, Awaited: true,
 	})
 	if err != nil {

@@ -64,8 +64,8 @@ type Token struct {
 	Time    time.Time // time of the call
 }
 
-// Given reports whether the call has a token.
-func (t *Token) Given() bool { return t.Token != "" }
+// IsSet reports whether the call has a token.
+func (t *Token) IsSet() bool { return t.Token != "" }
 
 func (t *Token) key() []byte {
 	k := append([]byte(RowPrefix), t.Account...) // all account ids have the same length
@@ -79,7 +79,7 @@ type Getter interface {
 
 // Lookup returns the ids of the resources that an earlier call with this token created, if there was such a call.
 func (t *Token) Lookup(v Getter) (made []string, seen bool, err error) {
-	if !t.Given() {
+	if !t.IsSet() {
 		return nil, false, nil
 	}
 	val, err := v.Get(t.key())
@@ -102,7 +102,7 @@ func (t *Token) Lookup(v Getter) (made []string, seen bool, err error) {
 
 // Record adds to b a record that this call created ids, on condition that no other call has used the token meanwhile.
 func (t *Token) Record(b *kv.Batch, ids ...string) {
-	if !t.Given() {
+	if !t.IsSet() {
 		return
 	}
 	k := t.key()

@@ -18,7 +18,7 @@ func RunSweeper(ctx context.Context, store kv.Store, log *slog.Logger, metrics *
 		Sources: []controller.Source[controller.Singleton]{controller.Every(time.Hour)},
 		Reconcile: func(ctx context.Context, _ controller.Singleton) (next controller.Result, err error) {
 			now := kv.TimeOf(store)
-			if now.Doubt != nil {
+			if now.Untrusted != nil {
 				return next, nil
 			}
 			_, err = Sweep(ctx, store, now.Earliest.Add(-Retention), &position)

@@ -15,10 +15,10 @@ import (
 // readTimeout limits a read of the replica.
 const readTimeout = 30 * time.Second
 
-// ownLimits holds the per-account limits that the operator has set. If they all fit in the cache, byAccount is complete
-// and immutable. Otherwise partial is set and byAccount is filled on demand, with nil for an account that uses the
-// defaults.
-type ownLimits struct {
+// accountLimits holds the per-account limits that the operator has set. If they all fit in the cache, byAccount is
+// complete and immutable. Otherwise partial is set and byAccount is filled on demand, with nil for an account that uses
+// the defaults.
+type accountLimits struct {
 	partial   bool
 	mu        sync.RWMutex // needed only if partial
 	byAccount map[string]storedLimits
@@ -27,9 +27,9 @@ type ownLimits struct {
 // replace replaces the cached limits of every account with all. If all is nil or too large, the cache starts empty.
 func (s *Service) replace(all map[string]storedLimits) {
 	if all == nil || len(all) > s.cached {
-		s.set.Store(&ownLimits{partial: true, byAccount: map[string]storedLimits{}})
+		s.set.Store(&accountLimits{partial: true, byAccount: map[string]storedLimits{}})
 	} else {
-		s.set.Store(&ownLimits{byAccount: all})
+		s.set.Store(&accountLimits{byAccount: all})
 	}
 }
 

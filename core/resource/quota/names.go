@@ -127,12 +127,12 @@ func (l Limits) Validate() error {
 		switch {
 		case limit < 0:
 			return errs.New(errs.Invalid, "", "the quota %s is negative", name)
-		case limit == 0 && name.isOfS3(): // the flags --objects and --bytes read 0 as no limit
+		case limit == 0 && name.hasShortName(): // the flags --objects and --bytes read 0 as no limit
 			return errs.New(errs.Invalid, "", "the quota %s must be at least 1", name)
 		}
 	}
 	return nil
 }
 
-// isOfS3 reports whether n is Objects or Bytes, which have short names in the metadata store.
-func (n Name) isOfS3() bool { return n == Objects || n == Bytes }
+// hasShortName reports whether n is Objects or Bytes, which have short names in the metadata store.
+func (n Name) hasShortName() bool { return n == Objects || n == Bytes }

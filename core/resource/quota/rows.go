@@ -57,7 +57,7 @@ type storedLimits = map[string]int64
 
 // fieldOf returns the key of a quota in the record of an account's limits.
 func fieldOf(name Name) string {
-	if name.isOfS3() {
+	if name.hasShortName() {
 		return name.String()[:1]
 	}
 	return name.String()

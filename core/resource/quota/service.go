@@ -40,7 +40,7 @@ type Service struct {
 	defaults Limits
 	operator atomic.Pointer[operatorDefaults]
 	follower *controlstore.Follower
-	set      atomic.Pointer[ownLimits] // per-account overrides; replaced on every change
+	set      atomic.Pointer[accountLimits] // per-account overrides; replaced on every change
 
 	mu           sync.Mutex
 	meters       map[Name][]Meter
@@ -59,7 +59,7 @@ func Open(ctx context.Context, c Config) (_ *Service, err error) {
 		reservations: map[usageKey]*reservations{}, replica: cmp.Or(c.Replica, c.Store),
 		cached: cmp.Or(c.Cached, 16384), defaults: maps.Clone(c.Defaults), meters: map[Name][]Meter{},
 	}
-	s.follower, err = controlstore.Follow(ctx, c.Store, s.log,
+	s.follower, err = controlstore.LoadAndWatch(ctx, c.Store, s.log,
 		controlstore.Memory{Prefix: LimitsPrefix, What: "quotas", Load: s.load, Apply: s.apply})
 	if err != nil {
 		return nil, fmt.Errorf("quota: %w", err)

@@ -22,8 +22,8 @@ func NewCursor(v kv.View, account string) *Cursor {
 	return &Cursor{it: v.Scan(kv.ScanOptions{Lower: all, Upper: keys.PrefixEnd(all)}), row: all, skip: len(all)}
 }
 
-// near is how many rows the cursor steps over before it seeks instead.
-const near = 4
+// stepsBeforeSeek is how many rows the cursor steps over before it seeks instead.
+const stepsBeforeSeek = 4
 
 // Of returns the tags of a resource. Its id must not be less than that of the previous call.
 func (c *Cursor) Of(id string) (Set, error) {
@@ -38,7 +38,7 @@ func (c *Cursor) Of(id string) (Set, error) {
 			return Decode(c.it.Value())
 		case order > 0:
 			return nil, nil
-		case step < near:
+		case step < stepsBeforeSeek:
 			c.it.Next()
 		default:
 			c.it.SeekGE(c.row)

@@ -35,8 +35,9 @@ func (t *Target) checkAccounts() error {
 	return nil
 }
 
-// of returns a target if the account may use it. If not, the error is the same as for a target that does not exist.
-func (ts *Targets) of(ctx context.Context, account, name string) (Target, error) {
+// getForAccount returns a target if the account may use it. If not, the error is the same as for a target that does not
+// exist.
+func (ts *Targets) getForAccount(ctx context.Context, account, name string) (Target, error) {
 	t, err := ts.Get(ctx, name)
 	if err == nil && !slices.Contains(t.Accounts, account) && t.Accounts[0] != AllAccounts {
 		return Target{}, noTarget(name)
@@ -51,24 +52,26 @@ func (ts *Targets) of(ctx context.Context, account, name string) (Target, error)
 
 // keyOf returns the key of a replica in the bucket of the target.
 func (t *Target) keyOf(account, key string) (string, error) {
-	if account != t.plain {
+	if account != t.unprefixed {
 		return account + "/" + key, nil
 	}
-	if first, _, below := strings.Cut(key, "/"); below && iam.CheckAccountID(first) == nil && !t.alone(account) {
+	if first, _, below := strings.Cut(key, "/"); below && iam.CheckAccountID(first) == nil && !t.exclusiveTo(account) {
 		return "", fmt.Errorf("%w: replicas of the account %s are stored under that key", replication.ErrRefused, first)
 	}
 	return key, nil
 }
 
-// alone reports whether account is the only one that may use the target.
-func (t *Target) alone(account string) bool { return len(t.Accounts) == 1 && t.Accounts[0] == account }
+// exclusiveTo reports whether account is the only one that may use the target.
+func (t *Target) exclusiveTo(account string) bool {
+	return len(t.Accounts) == 1 && t.Accounts[0] == account
+}
 
-// plainFrom returns the account whose replica keys get no account ID prefix, or "", given all stored targets. The
-// account stays the same as long as the target's URL and bucket do.
-func (t *Target) plainFrom(all []Target) string {
+// unprefixedAccount returns the account whose replica keys get no account ID prefix, or "", given all stored targets.
+// The account stays the same as long as the target's URL and bucket do.
+func (t *Target) unprefixedAccount(all []Target) string {
 	for i := range all {
-		if old := &all[i]; old.Name == t.Name && old.URL == t.URL && old.Bucket == t.Bucket && old.plain != "" {
-			return old.plain
+		if old := &all[i]; old.Name == t.Name && old.URL == t.URL && old.Bucket == t.Bucket && old.unprefixed != "" {
+			return old.unprefixed
 		}
 	}
 	if len(t.Accounts) == 1 && t.Accounts[0] != AllAccounts {

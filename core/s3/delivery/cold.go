@@ -55,7 +55,7 @@ func (c *ColdBuckets) Named(ctx context.Context, target string) (cold.Bucket, er
 // Of returns the bucket of a target. The target must be restricted to the operator's account, so that tenants cannot
 // replicate into it.
 func (c *ColdBuckets) Of(t Target) (cold.Bucket, error) {
-	if t.Kind != S3 || !t.alone(c.targets.operator) {
+	if t.Kind != S3 || !t.exclusiveTo(c.targets.operator) {
 		return nil, errors.New("a remote tier must be an s3 target that only the operator's account can use")
 	}
 	u, err := url.Parse(t.URL)

@@ -65,7 +65,7 @@ func (p *Publisher) Close() {
 
 // targetOf returns the target that an ARN names, if the account may use it.
 func (p *Publisher) targetOf(ctx context.Context, account, arn string) (Target, error) {
-	t, err := p.targets.of(ctx, account, arn[strings.LastIndexByte(arn, ':')+1:])
+	t, err := p.targets.getForAccount(ctx, account, arn[strings.LastIndexByte(arn, ':')+1:])
 	if err == nil && t.Kind == S3 {
 		err = errs.New(errs.NotFound, "", "target %q does not accept messages", t.Name)
 	}

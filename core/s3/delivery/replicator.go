@@ -48,9 +48,9 @@ func NewReplicator(targets *Targets) *Replicator {
 // Close closes idle connections. Connections in use are closed after their requests.
 func (r *Replicator) Close() { r.transport.CloseIdleConnections() }
 
-// Knows reports whether the account may use a target of kind S3 with that name.
-func (r *Replicator) Knows(ctx context.Context, to replication.RemoteBucket) (bool, error) {
-	t, err := r.targets.of(ctx, to.Account, to.Name)
+// CanUse reports whether the account may use a target of kind S3 with that name.
+func (r *Replicator) CanUse(ctx context.Context, to replication.RemoteBucket) (bool, error) {
+	t, err := r.targets.getForAccount(ctx, to.Account, to.Name)
 	if errs.KindOf(err) == errs.NotFound {
 		return false, nil
 	}
@@ -64,9 +64,9 @@ type location struct {
 	bandwidth   int64
 }
 
-// mark returns the status that keeps the target from replicating a replica back. It returns "" for Amazon S3, which
-// accepts no status from clients and replicates to no other server.
-func (at location) mark() minio.ReplicationStatus {
+// replicaStatus returns the status that keeps the target from replicating a replica back. It returns "" for Amazon S3,
+// which accepts no status from clients and replicates to no other server.
+func (at location) replicaStatus() minio.ReplicationStatus {
 	if s3utils.IsAmazonEndpoint(*at.client.EndpointURL()) {
 		return ""
 	}
@@ -75,7 +75,7 @@ func (at location) mark() minio.ReplicationStatus {
 
 // location returns the location of the replica of key. It fails if the account may not use the target.
 func (r *Replicator) location(ctx context.Context, to replication.RemoteBucket, key string) (location, error) {
-	t, err := r.targets.of(ctx, to.Account, to.Name)
+	t, err := r.targets.getForAccount(ctx, to.Account, to.Name)
 	if err != nil {
 		return location{}, err
 	}
@@ -124,7 +124,7 @@ func (r *Replicator) PutReplica(
 	if err != nil {
 		return "", err
 	}
-	options.Internal.ReplicationStatus = at.mark()
+	options.Internal.ReplicationStatus = at.replicaStatus()
 	var stored minio.UploadInfo
 	body := r.limit(ctx, to.Name, at.bandwidth, o.Body)
 	switch {
@@ -298,7 +298,7 @@ func (r *Replicator) DeleteReplica(ctx context.Context, to replication.RemoteBuc
 		return err
 	}
 	return refusal(at.client.RemoveObject(ctx, at.bucket, at.key, minio.RemoveObjectOptions{
-		Internal: minio.AdvancedRemoveOptions{ReplicationStatus: at.mark()},
+		Internal: minio.AdvancedRemoveOptions{ReplicationStatus: at.replicaStatus()},
 	}))
 }
 

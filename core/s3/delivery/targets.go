@@ -44,7 +44,7 @@ type Target struct {
 	Bandwidth int64      // S3: replication bytes per second per node; 0 is unlimited
 	Created   time.Time
 
-	plain string // account whose replica keys get no account ID prefix; see keyOf
+	unprefixed string // account whose replica keys get no account ID prefix; see keyOf
 }
 
 // Target limits.
@@ -152,7 +152,7 @@ func (ts *Targets) Put(ctx context.Context, t Target) error {
 		return errs.New(errs.Limit, "", "there are %d targets already", MaxTargets)
 	}
 	r := row{Kind: t.Kind, URL: t.URL, Subject: t.Subject, Stream: t.Stream, Bucket: t.Bucket, Region: t.Region,
-		AccessKey: t.AccessKey, Accounts: t.Accounts, Plain: t.plainFrom(all), Bandwidth: t.Bandwidth,
+		AccessKey: t.AccessKey, Accounts: t.Accounts, Plain: t.unprefixedAccount(all), Bandwidth: t.Bandwidth,
 		Created: time.Now().UTC().Truncate(time.Second)}
 	if t.Secret.Reveal() != "" {
 		r.Sealed = ts.sealer.Seal(sealContext(t.Name), t.Secret)
@@ -191,10 +191,10 @@ func (ts *Targets) decode(name string, data []byte) (Target, error) {
 		return Target{}, fmt.Errorf("delivery: target %s: %w", name, err)
 	}
 	t := Target{Name: name, Kind: r.Kind, URL: r.URL, Subject: r.Subject, Stream: r.Stream, Bucket: r.Bucket,
-		Region: r.Region, AccessKey: r.AccessKey, Accounts: r.Accounts, plain: r.Plain, Created: r.Created,
+		Region: r.Region, AccessKey: r.AccessKey, Accounts: r.Accounts, unprefixed: r.Plain, Created: r.Created,
 		Bandwidth: r.Bandwidth}
 	if t.Accounts == nil { // a row of an older version
-		t.Accounts, t.plain = []string{AllAccounts}, ts.operator
+		t.Accounts, t.unprefixed = []string{AllAccounts}, ts.operator
 	}
 	if r.Sealed != nil {
 		var err error

@@ -181,7 +181,7 @@ func (r *report) writer() (_ iam.Principal, e object.Encryption) {
 	} else if to.SSES3 != nil {
 		e.Method, facts[method] = object.EncryptS3, []string{"AES256"}
 	}
-	return iam.Principal{Service: servicePrincipal, UserID: servicePrincipal, Facts: facts}, e
+	return iam.Principal{Service: servicePrincipal, UserID: servicePrincipal, ContextKeys: facts}, e
 }
 
 func (r *report) mayPut(ctx context.Context, key string) error {

@@ -28,8 +28,8 @@ const (
 	// ReportInterval is the time between two reports of a running migration.
 	ReportInterval = 2 * time.Second
 
-	maxReports = 20
-	silence    = 15 * ReportInterval // a migration that reports nothing for this long counts as interrupted
+	maxReports    = 20
+	reportTimeout = 15 * ReportInterval // a migration that reports nothing for this long counts as interrupted
 	// creationTime is the time after a claim within which the migration creates the bucket.
 	creationTime = 5 * time.Minute
 )
@@ -90,7 +90,7 @@ func reports(v kv.View) (_ []Report, err error) {
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		var r Report
 		err = json.Unmarshal(it.Value(), &r)
-		if r.State == Running && time.Since(r.Updated) > silence {
+		if r.State == Running && time.Since(r.Updated) > reportTimeout {
 			r.State, r.Error = Interrupted, "the command has stopped reporting its progress"
 		}
 		all = append(all, r)

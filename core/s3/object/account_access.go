@@ -38,7 +38,7 @@ func readAccountAccess(view kv.View, account string) (bucketconfig.PublicAccessB
 func (s *ConfigService) AccountPublicAccess(
 	ctx context.Context, who iam.Principal, account string,
 ) (bucketconfig.PublicAccessBlock, error) {
-	err := s.ofAccount(ctx, &who, actGetAccountAccess, account)
+	err := s.authorizeAccount(ctx, &who, actGetAccountAccess, account)
 	var v kv.Value
 	if err == nil {
 		v, err = s.kv.Get(ctx, kv.Control, accountAccessKey(account))
@@ -63,7 +63,7 @@ func (s *ConfigService) PutAccountPublicAccess(
 func (s *ConfigService) putAccountAccess(
 	ctx context.Context, who *iam.Principal, account string, p *bucketconfig.PublicAccessBlock,
 ) error {
-	if err := s.ofAccount(ctx, who, actPutAccountAccess, account); err != nil {
+	if err := s.authorizeAccount(ctx, who, actPutAccountAccess, account); err != nil {
 		return err
 	}
 	var batch kv.Batch
@@ -81,8 +81,9 @@ func (s *ConfigService) putAccountAccess(
 	return err
 }
 
-// ofAccount checks that the principal may perform action on an account. Principals of other accounts are always denied.
-func (s *ConfigService) ofAccount(ctx context.Context, who *iam.Principal, action, account string) error {
+// authorizeAccount checks that the principal may perform action on an account. Principals of other accounts are always
+// denied.
+func (s *ConfigService) authorizeAccount(ctx context.Context, who *iam.Principal, action, account string) error {
 	if who.Anonymous || who.AccountID != account {
 		return errs.New(errs.Denied, iam.AccessDenied, "Access Denied")
 	}

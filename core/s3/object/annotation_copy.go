@@ -24,7 +24,7 @@ type namedAnnotation struct {
 // annotationCopies holds the annotations that are copied with an object. Their payloads are stored before the copy is
 // committed.
 type annotationCopies struct {
-	bodies *bodyStore
+	bodies *dataStore
 	list   []namedAnnotation
 }
 
@@ -86,7 +86,7 @@ func (s *Service) copyAnnotations(
 		})
 	if err != nil {
 		c.drop(ctx)
-		c.end()
+		c.releaseLeases()
 		if isMoved(err) {
 			err = errs.New(errs.Conflict, OperationAborted,
 				"The annotations of the source changed while they were copied. Please try again.")
@@ -106,8 +106,8 @@ func (c *annotationCopies) drop(ctx context.Context) {
 	c.bodies.dropBlobs(ctx, refs)
 }
 
-// end releases the write leases on the payloads, once their rows are committed or never will be.
-func (c *annotationCopies) end() {
+// releaseLeases releases the write leases on the payloads, once their rows are committed or never will be.
+func (c *annotationCopies) releaseLeases() {
 	for _, a := range c.list {
 		c.bodies.leases.ReleaseWrite(a.ID)
 	}

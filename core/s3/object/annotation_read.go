@@ -64,7 +64,7 @@ func (s *AnnotationService) getAnnotation(
 
 // openAnnotation opens the payload of an annotation of r. If the annotation was replaced since it was read, isMoved
 // reports true for the error.
-func (bs *bodyStore) openAnnotation(
+func (bs *dataStore) openAnnotation(
 	ctx context.Context, b *bucket, key string, r *record, a *annotation, data *kms.DataKey,
 ) (Body, error) {
 	a.salt = a.ID

@@ -48,7 +48,7 @@ func (a *annotation) toAnnotation(name string) Annotation {
 
 // ingestAnnotation reads and checks a payload, encrypts it with the data key of its object, and sets the derived fields
 // of a.
-func (bs *bodyStore) ingestAnnotation(
+func (bs *dataStore) ingestAnnotation(
 	ctx context.Context, b *bucket, key string, set rows.VersionID, a *annotation, src *bodySource,
 	method EncryptionMethod, data *kms.DataKey,
 ) error {
@@ -107,9 +107,9 @@ func (tx *keyTx) putAnnotationRows(r *record, name string, a *annotation) {
 	}
 }
 
-// endAnnotation removes the payload of an annotation of r. The caller deletes or replaces its record, and writes the
-// row of r.
-func (tx *keyTx) endAnnotation(r *record, a *annotation) error {
+// releaseAnnotation removes the payload of an annotation of r. The caller deletes or replaces its record, and writes
+// the row of r.
+func (tx *keyTx) releaseAnnotation(r *record, a *annotation) error {
 	set := *r.Detail.Annotations
 	set.Count--
 	set.Bytes -= a.usage()

@@ -20,7 +20,7 @@ type AnnotationService struct {
 	index   *index
 	access  *authorizer
 	keyring *keyring
-	bodies  *bodyStore
+	bodies  *dataStore
 	writer  *writer
 }
 
@@ -152,10 +152,10 @@ func (wr *writer) annotate(ctx context.Context, b *bucket, f found, w *annotatio
 			if w.in.BypassGovernance {
 				tx.bypass = w.who
 			}
-			if err := tx.unlocked(g.record); err != nil {
+			if err := tx.checkUnlocked(g.record); err != nil {
 				return err
 			}
-			if err := tx.endAnnotation(g.record, old); err != nil {
+			if err := tx.releaseAnnotation(g.record, old); err != nil {
 				return err
 			}
 		}
@@ -294,12 +294,12 @@ func (s *AnnotationService) deleteAnnotation(
 		if in.BypassGovernance {
 			tx.bypass = who
 		}
-		if err := tx.unlocked(f.record); err != nil {
+		if err := tx.checkUnlocked(f.record); err != nil {
 			return err
 		}
 		tx.emit(eventCause{bucketconfig.EventAnnotationDeleted, who}, f.record)
 		tx.batch.Delete(f.AnnotationRow(tx.b.ID, tx.key, in.Name))
-		return tx.endAnnotation(f.record, a)
+		return tx.releaseAnnotation(f.record, a)
 	})
 	return res, err
 }

@@ -102,7 +102,7 @@ type accessRequest struct {
 	owner         string              // account that owns the object, if it is known and is not the bucket's
 	replacedOwner string              // owner of the object that the action would replace or delete, if known
 	context       map[string][]string // condition keys that only the operation knows
-	weakens       bool                // see iam.Request.Weakens
+	removesLock   bool                // see iam.Request.RemovesLock
 
 	// readVersion is set if the decision depends on an object version's ACL or tags. versionChanged is set if two
 	// lookups found different versions.
@@ -150,7 +150,7 @@ func (az *authorizer) evaluateAccess(ctx context.Context, who *iam.Principal, b 
 		return err
 	}
 	r := iam.Request{Principal: *who, Action: q.action, ResourceAccount: b.Owner.AccountID, Named: b.settings.named}
-	r.Weakens = q.weakens
+	r.RemovesLock = q.removesLock
 	if q.key == "" {
 		r.Resource = arnPrefix + b.Name
 	} else {

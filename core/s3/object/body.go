@@ -17,9 +17,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// bodyStore verifies and stores object data, and reads it back. It chooses between rows and blobs, and encrypts with
+// dataStore verifies and stores object data, and reads it back. It chooses between rows and blobs, and encrypts with
 // the data keys that it is given. It does no authorization.
-type bodyStore struct {
+type dataStore struct {
 	kv          kv.Store
 	blobs       *blobpool.Pool
 	cold        *cold.Service
@@ -33,7 +33,7 @@ type bodyStore struct {
 
 // openBody opens length bytes of r's body, beginning at offset. If the body is in blobs, a blob lease protects them
 // until the body is closed. The body remains readable after ctx is done, since the response may be sent later.
-func (bs *bodyStore) openBody(
+func (bs *dataStore) openBody(
 	ctx context.Context, b *bucket, key string, r *record, m *rows.Manifest, data *kms.DataKey, offset, length int64,
 ) (Body, error) {
 	switch {
@@ -109,7 +109,7 @@ func (m *memoryBody) Close() error { return nil }
 
 // blobBody reads the blobs of a body sequentially. It must not be used by several goroutines at once.
 type blobBody struct {
-	bodies *bodyStore
+	bodies *dataStore
 	ctx    context.Context
 	reader bloblease.Read
 	cold   rows.VersionID // ID of the copy in a remote tier; zero if the data is local
@@ -121,9 +121,9 @@ type blobBody struct {
 	pieces   []blobref.Ref
 	skip     int64 // bytes to skip in pieces
 
-	cur     blobReader
-	curOff  int64
-	curLeft int64
+	cur          blobReader
+	curOff       int64
+	curRemaining int64
 
 	buf    []byte // data read ahead: the first block, and more for small reads
 	buffer *[readAhead]byte
@@ -151,7 +151,7 @@ func (b *blobBody) readBlock() (int, error) {
 	if b.buffer == nil {
 		b.buffer = readBuffers.Get().(*[readAhead]byte)
 	}
-	n, err := b.cur.ReadAt(b.buffer[:min(readAhead-b.curOff%readAhead, b.curLeft)], b.curOff)
+	n, err := b.cur.ReadAt(b.buffer[:min(readAhead-b.curOff%readAhead, b.curRemaining)], b.curOff)
 	if n == 0 && err != nil {
 		return 0, err
 	}
@@ -172,7 +172,7 @@ func (b *blobBody) seek(offset int64) error {
 
 // advance opens the next blob if the current one is at its end.
 func (b *blobBody) advance() error {
-	for b.curLeft == 0 {
+	for b.curRemaining == 0 {
 		if err := b.closeCurrent(); err != nil {
 			return err
 		}
@@ -203,7 +203,7 @@ func (b *blobBody) advance() error {
 		if err != nil {
 			return err
 		}
-		b.cur, b.curOff, b.curLeft, b.skip = r, b.skip, n, 0
+		b.cur, b.curOff, b.curRemaining, b.skip = r, b.skip, n, 0
 	}
 	return nil
 }
@@ -244,7 +244,7 @@ func (b *blobBody) Read(p []byte) (int, error) {
 		b.buf = b.buffer[k:n]
 		return k, nil
 	}
-	n, err := b.cur.ReadAt(p[:min(int64(len(p)), b.curLeft)], b.curOff)
+	n, err := b.cur.ReadAt(p[:min(int64(len(p)), b.curRemaining)], b.curOff)
 	if n == 0 && err != nil {
 		return 0, b.failed(err)
 	}
@@ -254,7 +254,7 @@ func (b *blobBody) Read(p []byte) (int, error) {
 
 func (b *blobBody) consume(n int64) {
 	b.curOff += n
-	b.curLeft -= n
+	b.curRemaining -= n
 	b.left -= n
 }
 
@@ -277,7 +277,7 @@ func (b *blobBody) WriteTo(w io.Writer) (int64, error) {
 		if err := b.advance(); err != nil {
 			return done, b.failed(err)
 		}
-		n, err := b.cur.WriteRange(b.ctx, w, b.curOff, b.curLeft)
+		n, err := b.cur.WriteRange(b.ctx, w, b.curOff, b.curRemaining)
 		done += n
 		b.consume(n)
 		if err != nil {
@@ -310,7 +310,7 @@ func (b *blobBody) Close() error {
 
 // dropBlobs deletes the blobs of object data that will not be committed. If that fails, they are orphans, which are
 // garbage collected later.
-func (bs *bodyStore) dropBlobs(ctx context.Context, refs []blobref.Ref) {
+func (bs *dataStore) dropBlobs(ctx context.Context, refs []blobref.Ref) {
 	if len(refs) == 0 {
 		return
 	}
@@ -322,7 +322,7 @@ func (bs *bodyStore) dropBlobs(ctx context.Context, refs []blobref.Ref) {
 }
 
 // dropUnlessCommitted deletes blobs after a failed commit, unless the commit may have succeeded.
-func (bs *bodyStore) dropUnlessCommitted(ctx context.Context, err error, refs []blobref.Ref) {
+func (bs *dataStore) dropUnlessCommitted(ctx context.Context, err error, refs []blobref.Ref) {
 	if outcomeKnown(err) {
 		bs.dropBlobs(ctx, refs)
 	}

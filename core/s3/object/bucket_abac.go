@@ -38,9 +38,9 @@ func (s *BucketService) SetABAC(ctx context.Context, who iam.Principal, bucket s
 	return failed("object.SetABAC", bucket, err)
 }
 
-// withoutABAC returns an error if ABAC is enabled for the bucket. Otherwise it adds the condition to the batch that
+// requireABACOff returns an error if ABAC is enabled for the bucket. Otherwise it adds the condition to the batch that
 // this does not change before the commit. It guards PutBucketTagging and DeleteBucketTagging, which ABAC forbids.
-func (s *BucketService) withoutABAC(ctx context.Context, b *bucket, removal bool, batch *kv.Batch) error {
+func (s *BucketService) requireABACOff(ctx context.Context, b *bucket, removal bool, batch *kv.Batch) error {
 	now, _, err := s.catalog.readBucketByName(ctx, b.Name)
 	if err != nil {
 		return err

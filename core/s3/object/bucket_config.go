@@ -130,7 +130,7 @@ type bucketConfigs struct {
 	replicate *replication.StoredConfig
 	abac      bool // policies see the bucket's tags
 
-	measured bool // the bucket has a request metrics configuration
+	hasMetrics bool // the bucket has a request metrics configuration
 }
 
 // parse parses a document and adds it.
@@ -241,7 +241,7 @@ func (s *ConfigService) BucketConfig(
 ) ([]byte, error) {
 	b, err := s.access.authorizeBucketConfig(ctx, &who, k.rule().get, bucket)
 	if err == nil {
-		err = ownPolicy(&who, b, k)
+		err = checkPolicyOwner(&who, b, k)
 	}
 	if err == nil && b.settings.docs[k] == nil {
 		err = errs.New(errs.NotFound, k.rule().absent, "%s", k.rule().message).On(bucket)
@@ -294,7 +294,7 @@ func (s *ConfigService) putBucketConfig(
 ) error {
 	b, err := s.access.authorizeBucket(ctx, who, k.rule().put, name, "")
 	if err == nil {
-		err = ownPolicy(who, b, k)
+		err = checkPolicyOwner(who, b, k)
 	}
 	if err != nil {
 		return err
@@ -317,7 +317,7 @@ func (s *ConfigService) DeleteBucketConfig(
 ) error {
 	b, err := s.access.authorizeBucket(ctx, &who, k.rule().del, bucket, "")
 	if err == nil {
-		err = ownPolicy(&who, b, k)
+		err = checkPolicyOwner(&who, b, k)
 	}
 	if err == nil {
 		err = s.catalog.writeBucketConfig(ctx, b, k, nil, nil)

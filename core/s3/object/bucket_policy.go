@@ -48,10 +48,10 @@ func (s *ConfigService) PolicyIsPublic(ctx context.Context, who iam.Principal, b
 	return b.settings.public, nil
 }
 
-// ownPolicy refuses access to the policy of a bucket to all accounts but the owner's. A policy can allow these actions
-// to other accounts, but without effect. Source: S3 API reference, GetBucketPolicy, PutBucketPolicy, DeleteBucketPolicy
-// ("returns a 405 Method Not Allowed error").
-func ownPolicy(who *iam.Principal, b *bucket, k BucketConfig) error {
+// checkPolicyOwner refuses access to the policy of a bucket to all accounts but the owner's. A policy can allow these
+// actions to other accounts, but without effect. Source: S3 API reference, GetBucketPolicy, PutBucketPolicy,
+// DeleteBucketPolicy ("returns a 405 Method Not Allowed error").
+func checkPolicyOwner(who *iam.Principal, b *bucket, k BucketConfig) error {
 	if k != ConfigPolicy || !who.Anonymous && who.AccountID == b.Owner.AccountID {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (s *ConfigService) putPolicy(ctx context.Context, b *bucket, data []byte, i
 		return malformedPolicy(whichStatement.ReplaceAllString(err.Error(), ""))
 	}
 	for i := range doc.Statements {
-		if err := checkStatement(b.Name, &doc.Statements[i], d.PolicyNamesUnfit); err != nil {
+		if err := checkStatement(b.Name, &doc.Statements[i], d.PolicyNamesUnchecked); err != nil {
 			return err
 		}
 	}
@@ -121,7 +121,8 @@ func (s *ConfigService) addPolicyStatement(ctx context.Context, who *iam.Princip
 	}
 	text = cmp.Or(text, `{"Version":"2012-10-17","Statement":[]}`)
 	var doc map[string]json.RawMessage
-	if err := cmp.Or(s.access.allow(ctx, who, actGetPolicy, b, ""), ownPolicy(who, b, ConfigPolicy)); err != nil {
+	if err := cmp.Or(s.access.allow(ctx, who, actGetPolicy, b, ""),
+		checkPolicyOwner(who, b, ConfigPolicy)); err != nil {
 		return err
 	}
 	if err := json.Unmarshal([]byte(text), &doc); err != nil || strings.Contains(text, string(added)) {

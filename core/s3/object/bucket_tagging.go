@@ -57,7 +57,7 @@ func (s *BucketService) setBucketTags(
 	}
 	return s.catalog.changeBucketRecord(ctx, b, func(rec *rows.Bucket, batch *kv.Batch) error {
 		rec.Tags = tagging.Pairs(slices.Concat(tags, system))
-		return s.withoutABAC(ctx, b, removal, batch)
+		return s.requireABACOff(ctx, b, removal, batch)
 	})
 }
 

@@ -111,10 +111,10 @@ func (ct *catalog) readBucketByName(ctx context.Context, name string) (*bucket, 
 	if b.settings == nil {
 		b.settings = &bucketConfigs{}
 	}
-	b.settings.access, b.settings.measured = b.settings.access.With(account), measured
-	for i, k := range decisive {
+	b.settings.access, b.settings.hasMetrics = b.settings.access.With(account), measured
+	for i, k := range validationInputs {
 		if v, err := view.Get(configKey(name, k)); err == nil {
-			rev.decisive[i] = v.Revision
+			rev.validationInputs[i] = v.Revision
 		} else if !errors.Is(err, kv.ErrNotFound) {
 			return nil, rev, err
 		}
@@ -369,11 +369,11 @@ func (ct *catalog) writeBucketConfig(
 			if err := allowed(now.settings); err != nil {
 				return err
 			}
-			for i, k := range decisive {
-				if rev.decisive[i] == 0 {
+			for i, k := range validationInputs {
+				if rev.validationInputs[i] == 0 {
 					batch.IfAbsent(configKey(b.Name, k))
 				} else {
-					batch.IfRevision(configKey(b.Name, k), rev.decisive[i])
+					batch.IfRevision(configKey(b.Name, k), rev.validationInputs[i])
 				}
 			}
 		}
@@ -418,11 +418,11 @@ func (ct *catalog) changeBucketRecord(
 	})
 }
 
-// decisive lists the settings that other settings are validated against.
-var decisive = [...]BucketConfig{ConfigPublicAccess, ConfigACL, ConfigOwnership, ConfigPolicy}
+// validationInputs lists the settings that other settings are validated against.
+var validationInputs = [...]BucketConfig{ConfigPublicAccess, ConfigACL, ConfigOwnership, ConfigPolicy}
 
 // revisions are the revisions of the rows that a change of settings is conditioned on; 0 means that there is no row.
 type revisions struct {
-	name     kv.Index
-	decisive [len(decisive)]kv.Index
+	name             kv.Index
+	validationInputs [len(validationInputs)]kv.Index
 }

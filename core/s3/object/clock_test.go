@@ -36,14 +36,14 @@ func TestNothingEndsByAClockInDoubt(t *testing.T) {
 		}
 		const year = int64(365 * 24 * time.Hour)
 		clock.Ahead.Store(year) // time.Now was set back
-		clock.InDoubt.Store(true)
+		clock.Untrusted.Store(true)
 		version := w.put("lck", "key", nil).VersionID
 		testutil.MustGet(w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "key"}))(t)
-		clock.InDoubt.Store(false)
+		clock.Untrusted.Store(false)
 		wantKept("after writes under a clock that was behind", version)
 
 		clock.Ahead.Add(year)
-		clock.InDoubt.Store(true)
+		clock.Untrusted.Store(true)
 		wantKept("under a clock that is ahead", version)
 		w.bucket("plain")
 		w.put("plain", "key", body(1, 100_000))
@@ -52,7 +52,7 @@ func TestNothingEndsByAClockInDoubt(t *testing.T) {
 			t.Errorf("%d bodies are due for the collector, want the body that a request has replaced", len(due))
 		}
 
-		clock.InDoubt.Store(false)
+		clock.Untrusted.Store(false)
 		if r := w.pass(); r.Expired != 1 || r.Aborted != 1 {
 			t.Errorf("under a trusted clock the rules have done %+v, want one expiry and one abort", r)
 		}

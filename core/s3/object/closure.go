@@ -101,8 +101,8 @@ func (s *Service) survey(ctx context.Context, account string, to *closure.Invent
 	return nil
 }
 
-// bindsOperator reports whether a lock outlasts the deletion of its account.
-func (l ObjectLock) bindsOperator(now kv.Time) bool {
+// survivesAccountDeletion reports whether a lock outlasts the deletion of its account.
+func (l ObjectLock) survivesAccountDeletion(now kv.Time) bool {
 	return l.Hold == HoldOn || l.Retention.Mode == LockCompliance && l.Retention.active(now)
 }
 
@@ -115,7 +115,7 @@ func (s *Service) findLocks(ctx context.Context, b *bucket, to *closure.Inventor
 			return err
 		}
 		switch l := lockOf(&r.Detail); {
-		case !l.bindsOperator(now):
+		case !l.survivesAccountDeletion(now):
 		case l.Hold == HoldOn:
 			more = to.AddLock("a version of %q in the bucket %s has a legal hold", key, b.Name)
 		default:
@@ -194,7 +194,7 @@ func (s *Service) removeVersions(ctx context.Context, b *bucket) (kept bool, _ e
 			if err := r.Decode(value); err != nil {
 				return nil, err
 			}
-			if lockOf(&r.Detail).bindsOperator(now) {
+			if lockOf(&r.Detail).survivesAccountDeletion(now) {
 				kept = true
 				return nil, nil
 			}

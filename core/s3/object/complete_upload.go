@@ -138,7 +138,7 @@ func (tx *keyTx) complete(
 		return err
 	}
 	d := tx.writer.dialect
-	chosen, left, err := choose(d, in, u, stored)
+	chosen, left, err := selectParts(d, in, u, stored)
 	if err != nil {
 		return err
 	}
@@ -180,8 +180,8 @@ func (tx *keyTx) complete(
 	return tx.write(rec)
 }
 
-// choose returns the stored parts that the client lists, and the blobs of all other parts in left.
-func choose(
+// selectParts returns the stored parts that the client lists, and the blobs of all other parts in left.
+func selectParts(
 	d *compat.Dialect, in *CompleteInput, u *upload, stored []rows.UploadedPart,
 ) (chosen []rows.Part, left []blobref.Ref, err error) {
 	chosen = make([]rows.Part, 0, len(in.Parts))

@@ -84,7 +84,7 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 	if err != nil {
 		return nil, err
 	}
-	defer annotations.end()
+	defer annotations.releaseLeases()
 	var res *PutResult
 	if src.shared != "" {
 		res, err = s.writer.storeShared(ctx, b, in.Key, rec, src, env, in.Conditions)

@@ -21,7 +21,7 @@ type UploadService struct {
 	index   *index
 	access  *authorizer
 	keyring *keyring
-	bodies  *bodyStore
+	bodies  *dataStore
 	reader  *reader
 	writer  *writer
 	quotas  *QuotaService
@@ -81,7 +81,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 	if err != nil {
 		return nil, err
 	}
-	env.keep(&u.Detail)
+	env.saveTo(&u.Detail)
 	// Record whether the key exists, for a conditional CompleteMultipartUpload. The commit is not conditioned on this
 	// read: later changes count as concurrent with the upload.
 	tx := keyTx{writer: s.writer, ctx: ctx, b: b, key: in.Key, row: rows.ObjectKey(b.ID, in.Key)}

@@ -12,15 +12,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// sealedRead is the number of blocks that are read at once.
-const sealedRead = 4
+// blocksPerRead is the number of blocks that are read at once.
+const blocksPerRead = 4
 
-var encryptedBlockBuffers = sync.Pool{New: func() any { return new([sealedRead * rows.EncryptedBlock]byte) }}
+var encryptedBlockBuffers = sync.Pool{New: func() any { return new([blocksPerRead * rows.EncryptedBlock]byte) }}
 
 // encryptedBody decrypts encrypted object data in blobs, or a range of it. It reads only the blocks that it needs from
 // each part, which is a separately encrypted stream. It must not be used by several goroutines at once.
 type encryptedBody struct {
-	bodies *bodyStore
+	bodies *dataStore
 	ctx    context.Context
 	reader bloblease.Read
 	cold   rows.VersionID // ID of the copy in a remote tier; zero if the data is local
@@ -32,26 +32,26 @@ type encryptedBody struct {
 	skip  int64                      // plaintext bytes to skip before the next one that is returned
 	left  int64                      // plaintext bytes that remain to be returned
 
-	cur     *blobBody // ciphertext of the current stream, beginning at block
-	curLeft int64     // ciphertext bytes that were not read yet
-	c       *bodyCipher
-	block   uint64
-	last    uint64 // number of the stream's last block
-	plain   []byte // decrypted, but not yet returned
-	sealed  []byte // read, but not yet decrypted
-	buffer  *[sealedRead * rows.EncryptedBlock]byte
+	cur          *blobBody // ciphertext of the current stream, beginning at block
+	curRemaining int64     // ciphertext bytes that were not read yet
+	c            *bodyCipher
+	block        uint64
+	last         uint64 // number of the stream's last block
+	plain        []byte // decrypted, but not yet returned
+	sealed       []byte // read, but not yet decrypted
+	buffer       *[blocksPerRead * rows.EncryptedBlock]byte
 }
 
 // openEncrypted opens length bytes of an encrypted body, beginning at offset. A blob lease protects the blobs until the
 // body is closed. The body remains readable after ctx is done.
-func (bs *bodyStore) openEncrypted(
+func (bs *dataStore) openEncrypted(
 	ctx context.Context, reader bloblease.Read, r *record, m *rows.Manifest, key *kms.DataKey, offset, length int64,
 ) (Body, error) {
 	b := &encryptedBody{
 		bodies: bs, ctx: context.WithoutCancel(ctx), reader: reader, key: *key, layers: encryptionLayers(&r.Detail),
 		skip: offset, left: length, cold: r.Cold,
 	}
-	b.buffer = encryptedBlockBuffers.Get().(*[sealedRead * rows.EncryptedBlock]byte)
+	b.buffer = encryptedBlockBuffers.Get().(*[blocksPerRead * rows.EncryptedBlock]byte)
 	bs.leases.AcquireRead(reader)
 	err := b.begin(r, m, offset)
 	if err == nil {
@@ -136,7 +136,7 @@ func (b *encryptedBody) open() error {
 func (b *encryptedBody) openPieces(pieces []blobref.Ref, from, length int64) error {
 	b.bodies.leases.AcquireRead(b.reader) // acquire the lease once more, because closing the blobBody also releases it
 	b.cur = &blobBody{bodies: b.bodies, ctx: b.ctx, reader: b.reader, left: length, pieces: pieces, skip: from}
-	b.cur.cold, b.curLeft = b.cold, length
+	b.cur.cold, b.curRemaining = b.cold, length
 	return b.cur.advance()
 }
 
@@ -165,7 +165,7 @@ func (b *encryptedBody) fill() error {
 
 // read reads the next blocks.
 func (b *encryptedBody) read() error {
-	if b.curLeft == 0 {
+	if b.curRemaining == 0 {
 		if err := b.closeCurrent(); err != nil {
 			return err
 		}
@@ -173,12 +173,12 @@ func (b *encryptedBody) read() error {
 			return err
 		}
 	}
-	n := min(int64(len(b.buffer)), b.curLeft)
+	n := min(int64(len(b.buffer)), b.curRemaining)
 	if _, err := io.ReadFull(b.cur, b.buffer[:n]); err != nil {
 		return err
 	}
 	b.sealed = b.buffer[:n]
-	b.curLeft -= n
+	b.curRemaining -= n
 	return nil
 }
 

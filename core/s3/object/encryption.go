@@ -104,8 +104,8 @@ func layersOf(m EncryptionMethod) int {
 
 func encryptionLayers(d *rows.Detail) int { return layersOf(EncryptionMethod(d.Enc)) }
 
-// keep copies the envelope into the record of the object.
-func (e *envelope) keep(d *rows.Detail) {
+// saveTo copies the envelope into the record of the object.
+func (e *envelope) saveTo(d *rows.Detail) {
 	d.Enc, d.EncKey, d.EncID, d.EncContext, d.EncBucketKey = uint8(e.method), e.sealed, e.keyID, e.context, e.bucketKey
 }
 

@@ -57,7 +57,7 @@ func (tx *keyTx) outboxRow(c eventCause, r *record) *rows.Outbox {
 		return row
 	}
 	row.Principal = c.who.UserID
-	if o, ok := c.who.Facts.(Origin); ok {
+	if o, ok := c.who.ContextKeys.(Origin); ok {
 		row.Address, row.Request, row.Host = o.Origin()
 	}
 	return row

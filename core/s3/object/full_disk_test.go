@@ -9,9 +9,9 @@ import (
 )
 
 func TestUploadsAndBucketsAreDeletedOnAFullDisk(t *testing.T) {
-	var tight *localtest.Tight
+	var tight *localtest.LowSpace
 	w := newWorld(t, func(c *object.Config) {
-		tight = localtest.NewTight(t, c.Store)
+		tight = localtest.NewLowSpace(t, c.Store)
 		c.Store, c.BlobSize = tight, 1<<10
 	})
 	w.bucket("bkt")
@@ -28,7 +28,7 @@ func TestUploadsAndBucketsAreDeletedOnAFullDisk(t *testing.T) {
 }
 
 func TestColdBodiesAreDeletedOnAFullDisk(t *testing.T) {
-	var tight *localtest.Tight
+	var tight *localtest.LowSpace
 	withColdStores(t, func(_ *testing.T, w coldWorld) {
 		w.bucket("bkt")
 		w.putCold("k", body(1, 50<<10), object.Encryption{})
@@ -38,7 +38,7 @@ func TestColdBodiesAreDeletedOnAFullDisk(t *testing.T) {
 		w.deleteKey("k", "")
 		w.wantBlobs(0, 0, 0)
 	}, func(t *testing.T, c *object.Config) {
-		tight = localtest.NewTight(t, c.Store)
+		tight = localtest.NewLowSpace(t, c.Store)
 		c.Store = tight
 	})
 }

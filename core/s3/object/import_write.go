@@ -61,7 +61,7 @@ func (s *ImportService) put(ctx context.Context, b *bucket, in *ImportInput, bod
 			if err := w.env.checkUnchanged(b.Encryption, tx.b.Encryption); err != nil {
 				return err
 			}
-			if err := tx.describe(rec, in); err != nil {
+			if err := tx.setImportedAttrs(rec, in); err != nil {
 				return err
 			}
 		}
@@ -119,7 +119,7 @@ func (w *importWriter) writeWhole(ctx context.Context, rec *record, in *ImportIn
 		compute: []checksum.Algorithm{cmp.Or(in.Checksum.Algorithm, defaultChecksum)},
 	}
 	if src.cipher = w.env.newCipher(rows.VersionID{}); src.cipher != nil {
-		w.env.keep(&rec.Detail)
+		w.env.saveTo(&rec.Detail)
 		src.inline = min(src.inline, src.cipher.payload())
 	}
 	pl := blobPlacer{bucket: w.b.ID, key: w.key, id: rec.ID}
@@ -134,7 +134,7 @@ func (w *importWriter) writeWhole(ctx context.Context, rec *record, in *ImportIn
 	}
 	rec.MD5, rec.Sums = stored.md5, stored.sums
 	maskETag(w.env.method, &w.env.key, &stored.md5)
-	w.pieces, w.inline, w.chunks = stored.pieces, stored.inline, rec.keepBody(stored)
+	w.pieces, w.inline, w.chunks = stored.pieces, stored.inline, rec.setBody(stored)
 	return nil
 }
 
@@ -158,7 +158,7 @@ func (w *importWriter) writeParts(ctx context.Context, rec *record, in *ImportIn
 	}
 	sum, err := checksum.OfParts(want.Algorithm, want.Type, sums)
 	total.Sum(rec.MD5[:0])
-	w.env.keep(&rec.Detail)
+	w.env.saveTo(&rec.Detail)
 	rec.Flags |= rows.FlagMultipart | rows.FlagManifest
 	rec.Parts, rec.Upload, rec.Sums = len(w.parts), w.upload, []checksum.Value{sum}
 	w.chunks = rows.EncodeManifest(w.parts)
@@ -193,9 +193,9 @@ func (tx *keyTx) imported(in *ImportInput) (old *record, err error) {
 	return old, nil
 }
 
-// describe copies the mutable attributes from in to r: lock, headers, metadata, tags and storage class. Not even the
-// operator can weaken a compliance retention.
-func (tx *keyTx) describe(r *record, in *ImportInput) (err error) {
+// setImportedAttrs copies the mutable attributes from in to r: lock, headers, metadata, tags and storage class. Not
+// even the operator can weaken a compliance retention.
+func (tx *keyTx) setImportedAttrs(r *record, in *ImportInput) (err error) {
 	if in.Lock != (ObjectLock{}) && !tx.b.Lock.Enabled {
 		return lockMissing()
 	}
@@ -229,7 +229,7 @@ func (tx *keyTx) changeImported(in *ImportInput) error {
 	if old != tx.cur {
 		row = rows.VersionKey(tx.b.ID, tx.key, old.ID)
 	}
-	err = tx.describe(old, in)
+	err = tx.setImportedAttrs(old, in)
 	tx.batch.Put(row, old.Encode())
 	return err
 }

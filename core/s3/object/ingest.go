@@ -56,7 +56,7 @@ type blobPlacer struct {
 
 // ingest reads a body and verifies it. It keeps small objects in memory and writes larger ones to blobs. After an error
 // it deletes the blobs it has written.
-func (bs *bodyStore) ingest(ctx context.Context, src *bodySource, pl *blobPlacer) (*storedBody, error) {
+func (bs *dataStore) ingest(ctx context.Context, src *bodySource, pl *blobPlacer) (*storedBody, error) {
 	in := &storedBody{}
 	algs, err := src.algorithms(in.algs[:0])
 	if err != nil {
@@ -92,7 +92,7 @@ func (bs *bodyStore) ingest(ctx context.Context, src *bodySource, pl *blobPlacer
 }
 
 // ingestEncrypted is ingest for a body that is stored encrypted. Checksums and size are those of the plaintext.
-func (bs *bodyStore) ingestEncrypted(
+func (bs *dataStore) ingestEncrypted(
 	ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher,
 ) error {
 	if src.size >= 0 && src.size <= int64(src.inline) {
@@ -182,7 +182,7 @@ func ingestInline(src *bodySource, in *storedBody, h *checksum.MultiHasher) erro
 }
 
 // ingestBlobs writes a body of known size to blobs. While one blob is being committed, it already fills the next one.
-func (bs *bodyStore) ingestBlobs(
+func (bs *dataStore) ingestBlobs(
 	ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher,
 ) error {
 	buf := bs.pools.buffer(src.size)
@@ -190,7 +190,7 @@ func (bs *bodyStore) ingestBlobs(
 	defer h.Wait()
 	var previous asyncCommit
 	for left := src.size; left > 0; {
-		noteProgress(ctx)
+		recordProgress(ctx)
 		size := min(left, bs.blobSize)
 		w, err := bs.writeBlob(ctx, src.body, size, pl, h, buf)
 		if berr := previous.wait(in); err == nil && berr != nil {
@@ -243,7 +243,7 @@ func (in *storedBody) add(w *blobpool.Writer) {
 }
 
 // writeBlob copies the next size bytes of a body into a new blob.
-func (bs *bodyStore) writeBlob(
+func (bs *dataStore) writeBlob(
 	ctx context.Context, body io.Reader, size int64, pl *blobPlacer, h *checksum.MultiHasher, buf []byte,
 ) (*blobpool.Writer, error) {
 	w, err := bs.blobs.Create(ctx, bs.partition(pl, size), size, pl.owner)
@@ -262,7 +262,7 @@ func (bs *bodyStore) writeBlob(
 // MD5 takes as long as everything else combined, so the copy is double-buffered: one half of buf is hashed while this
 // goroutine writes it and fills the other half. Hashing runs on a spare core if there is one, and is otherwise batched
 // with other uploads.
-func (bs *bodyStore) copyHashed(w io.Writer, body io.Reader, size int64, h *checksum.MultiHasher, buf []byte) error {
+func (bs *dataStore) copyHashed(w io.Writer, body io.Reader, size int64, h *checksum.MultiHasher, buf []byte) error {
 	h.Wait()
 	spareCore, next := false, buf
 	if h != nil && size > int64(len(buf)) {
@@ -292,7 +292,7 @@ func (bs *bodyStore) copyHashed(w io.Writer, body io.Reader, size int64, h *chec
 }
 
 // ingestUnknownSize reads a body of unknown size, one buffer at a time.
-func (bs *bodyStore) ingestUnknownSize(
+func (bs *dataStore) ingestUnknownSize(
 	ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher,
 ) error {
 	buf := bs.pools.buffer(copyLen)
@@ -342,7 +342,7 @@ func readUpTo(r io.Reader, buf []byte) (n int, err error) {
 	return n, err
 }
 
-func (bs *bodyStore) writeChunk(ctx context.Context, data []byte, pl *blobPlacer, in *storedBody) error {
+func (bs *dataStore) writeChunk(ctx context.Context, data []byte, pl *blobPlacer, in *storedBody) error {
 	w, err := bs.blobs.Create(ctx, bs.partition(pl, int64(len(data))), int64(len(data)), pl.owner)
 	if err != nil {
 		return err
@@ -359,7 +359,7 @@ func (bs *bodyStore) writeChunk(ctx context.Context, data []byte, pl *blobPlacer
 }
 
 // partition returns the partition for the next blob.
-func (bs *bodyStore) partition(pl *blobPlacer, size int64) blobref.Partition {
+func (bs *dataStore) partition(pl *blobPlacer, size int64) blobref.Partition {
 	row := rows.ChunkKey(pl.bucket, pl.key, pl.id, pl.n)
 	pl.n++
 	return bs.blobs.ChoosePartition(row, size)

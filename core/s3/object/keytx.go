@@ -93,7 +93,7 @@ func (tx *keyTx) committed() bool {
 func (tx *keyTx) commit() error {
 	tx.batch.IfRevision(tx.b.stateRow, tx.b.revision)
 	tx.batch.IfRevision(tx.row, tx.curRev)
-	if err := tx.writer.bodies.cold.Note(tx.ctx, &tx.batch, tx.b.ID, tx.key); err != nil {
+	if err := tx.writer.bodies.cold.Enqueue(tx.ctx, &tx.batch, tx.b.ID, tx.key); err != nil {
 		return err
 	}
 	tx.addCounters()

@@ -69,7 +69,7 @@ func (s *lifecycleStore) Apply(
 	if err != nil {
 		return lifecycle.Result{}, err
 	}
-	done, err := s.applyTogether(ctx, b, items)
+	done, err := s.applyAtomically(ctx, b, items)
 	if !errors.Is(err, kv.ErrConditionFailed) {
 		return done, err
 	}
@@ -85,7 +85,7 @@ func (s *lifecycleStore) Apply(
 		case err == nil:
 			done.Add(result)
 			s.report(acts...)
-		case mustStay(err):
+		case isProtected(err):
 			done.Kept++
 		default:
 			return done, err
@@ -94,8 +94,8 @@ func (s *lifecycleStore) Apply(
 	return done, nil
 }
 
-// applyTogether changes the versions of items in one commit, which is conditioned on all their rows.
-func (s *lifecycleStore) applyTogether(
+// applyAtomically changes the versions of items in one commit, which is conditioned on all their rows.
+func (s *lifecycleStore) applyAtomically(
 	ctx context.Context, b *bucket, items []lifecycle.Item,
 ) (lifecycle.Result, error) {
 	var all kv.Batch
@@ -120,13 +120,13 @@ func (s *lifecycleStore) applyTogether(
 		switch {
 		case errors.Is(err, errNoChange):
 			continue
-		case mustStay(err):
+		case isProtected(err):
 			done.Kept++
 			continue
 		case err != nil:
 			return lifecycle.Result{}, err
 		}
-		if err := s.writer.bodies.cold.Note(ctx, &tx.batch, b.ID, tx.key); err != nil {
+		if err := s.writer.bodies.cold.Enqueue(ctx, &tx.batch, b.ID, tx.key); err != nil {
 			return lifecycle.Result{}, err
 		}
 		done.Add(result)
@@ -156,8 +156,9 @@ func (s *lifecycleStore) applyTogether(
 
 var errNotReplicated = errors.New("object: a replication destination lacks the version")
 
-// mustStay reports whether an error of applyLifecycle indicates that replication or Object Lock protects the version.
-func mustStay(err error) bool {
+// isProtected reports whether an error of applyLifecycle indicates that replication or Object Lock protects the
+// version.
+func isProtected(err error) bool {
 	return errors.Is(err, errNotReplicated) || errs.ReasonOf(err) == AccessDenied
 }
 

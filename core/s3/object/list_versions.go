@@ -107,12 +107,12 @@ type versionLister struct {
 
 	marker rows.VersionID // parsed in.VersionIDMarker; zero if that is empty or "null"
 
-	current, older kv.Iterator
-	placed, done   bool   // state of the iterator older: whether it is positioned, and whether it is exhausted
-	row            []byte // scratch: the prefix of the rows of a key's noncurrent versions
-	skip           skipper
-	scanned        int
-	owners         owners
+	current, older   kv.Iterator
+	positioned, done bool   // state of the iterator older: whether it is positioned, and whether it is exhausted
+	row              []byte // scratch: the prefix of the rows of a key's noncurrent versions
+	skip             skipper
+	scanned          int
+	owners           owners
 }
 
 func (l *versionLister) readMarker(ctx context.Context, ix *index) (err error) {
@@ -232,7 +232,7 @@ func (l *versionLister) versionsOf(ctx context.Context, key string, cur *record)
 	}
 	l.row = keys.AppendString(append(l.row[:0], rows.BucketPrefix(rows.FamVersion, l.b.ID)...), key)
 	if key == l.in.KeyMarker && !l.marker.IsZero() { // the earlier pages may have had millions of versions of the key
-		l.placed, l.done = true, !l.older.SeekGE(rows.VersionKey(l.b.ID, key, l.marker))
+		l.positioned, l.done = true, !l.older.SeekGE(rows.VersionKey(l.b.ID, key, l.marker))
 	}
 	var rec record
 	for l.seekKey(); !l.done && bytes.HasPrefix(l.older.Key(), l.row); l.next() {
@@ -273,13 +273,13 @@ func (l *versionLister) afterMarker(cur *record) func(r *record) bool {
 // seekKey moves the iterator over noncurrent versions to the first row that is not before l.row.
 func (l *versionLister) seekKey() {
 	steps := 0
-	for !l.done && (!l.placed || bytes.Compare(l.older.Key(), l.row) < 0) {
-		if l.placed && steps < skipSteps {
+	for !l.done && (!l.positioned || bytes.Compare(l.older.Key(), l.row) < 0) {
+		if l.positioned && steps < skipSteps {
 			steps++
 			l.next()
 			continue
 		}
-		l.placed, l.done = true, !l.older.SeekGE(l.row)
+		l.positioned, l.done = true, !l.older.SeekGE(l.row)
 	}
 }
 

@@ -162,8 +162,8 @@ func (s *QuotaService) checkRetention(b *bucket, old, next Retention) error {
 	return s.accounts.CheckRetention(b.Owner.AccountID, kv.TimeOf(s.kv).Latest, next.Until)
 }
 
-// unlocked returns an error if a version is locked and must not be deleted.
-func (tx *keyTx) unlocked(r *record) error {
+// checkUnlocked returns an error if a version is locked and must not be deleted.
+func (tx *keyTx) checkUnlocked(r *record) error {
 	l := lockOf(&r.Detail)
 	if l.Hold == HoldOn {
 		return protected()
@@ -178,7 +178,7 @@ func (tx *keyTx) unlocked(r *record) error {
 // retention.
 func (tx *keyTx) checkBypassRetention(r Retention) error {
 	if r.Mode != LockGovernance || tx.bypass == nil {
-		if tx.now.Doubt != nil && r.Until.Before(tx.now.Latest) {
+		if tx.now.Untrusted != nil && r.Until.Before(tx.now.Latest) {
 			return errs.New(errs.Denied, AccessDenied, "Access Denied because object protected by object lock. "+
 				"Retention periods do not expire while the server detects clock skew.")
 		}

@@ -78,7 +78,7 @@ func (s *Service) PutLegalHold(
 func (s *Service) putLegalHold(
 	ctx context.Context, who *iam.Principal, bucket, key, version string, hold LegalHold,
 ) error {
-	q := accessRequest{action: actPutLegalHold, key: key, version: version, weakens: hold == HoldOff}
+	q := accessRequest{action: actPutLegalHold, key: key, version: version, removesLock: hold == HoldOff}
 	if hold == HoldOn || hold == HoldOff {
 		q.context = map[string][]string{
 			"s3:object-lock-legal-hold": {map[LegalHold]string{HoldOn: "ON", HoldOff: "OFF"}[hold]},

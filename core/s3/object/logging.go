@@ -95,7 +95,7 @@ func (s *ConfigService) putLoggingConfig(ctx context.Context, who iam.Principal,
 		}
 		return e
 	}
-	if s.dialect.LoggingTargetPlain && !target.plain(b.Name) {
+	if s.dialect.LoggingTargetPlain && !target.isValidLogTarget(b.Name) {
 		return errs.New(errs.Invalid, InvalidArgument, "The bucket cannot be the target of logging").On(l.Target)
 	}
 	if len(l.Grants) > 0 && !target.settings.ownership.aclsEnabled() {
@@ -123,11 +123,11 @@ func (s *ConfigService) LoggingOf(ctx context.Context, bucket string) *Logging {
 func (s *ConfigService) MonitoringOf(ctx context.Context, bucket string) (_ *Logging, measured bool) {
 	b, err := s.catalog.named(ctx, bucket)
 	if err != nil || b.settings.logging == nil {
-		return nil, err == nil && b.settings.measured
+		return nil, err == nil && b.settings.hasMetrics
 	}
 	l := *b.settings.logging
 	l.Source = LogSource{Bucket: b.Name, Owner: b.Owner, Region: s.catalog.regionOf(b)}
-	return &l, b.settings.measured
+	return &l, b.settings.hasMetrics
 }
 
 // DeliverLog writes a log object to the target bucket of l. The target must still allow this, either to the logging
@@ -163,9 +163,9 @@ func (s *Service) deliverLog(ctx context.Context, l *Logging, key string, record
 	return err
 }
 
-// plain reports whether a bucket can be the target of logs from source in the dialect that restricts targets: it must
-// be another bucket without encryption, logging and requester pays.
-func (b *bucket) plain(source string) bool {
+// isValidLogTarget reports whether a bucket can be the target of logs from source in the dialect that restricts
+// targets: it must be another bucket without encryption, logging and requester pays.
+func (b *bucket) isValidLogTarget(source string) bool {
 	return b.Name != source && b.Encryption.Method == EncryptNone && b.settings.logging == nil && !b.settings.requester
 }
 

@@ -34,10 +34,10 @@ func (b *bucket) checkMFADelete(who *iam.Principal) error {
 	if b.MFADelete != MFADeleteEnabled {
 		return nil
 	}
-	return b.requireOwnersCode(who)
+	return b.requireOwnerMFA(who)
 }
 
-func (b *bucket) requireOwnersCode(who *iam.Principal) error {
+func (b *bucket) requireOwnerMFA(who *iam.Principal) error {
 	switch {
 	case !who.SentCode:
 		return errs.New(errs.Denied, AccessDenied, "Mfa Authentication must be used for this request")
@@ -53,7 +53,7 @@ func (b *bucket) planMFADelete(who *iam.Principal, p *rows.BucketState, to MFADe
 		p.MFADelete = uint8(cmp.Or(to, b.MFADelete))
 		return nil
 	}
-	if err := b.requireOwnersCode(who); err != nil {
+	if err := b.requireOwnerMFA(who); err != nil {
 		return err
 	}
 	if to == MFADeleteEnabled && b.settings.lifecycle != nil {

@@ -43,7 +43,7 @@ func (s *ConfigService) putNotifications(
 	}
 	if !unchecked {
 		var requestID, hostID string
-		if o, ok := who.Facts.(Origin); ok {
+		if o, ok := who.ContextKeys.(Origin); ok {
 			_, requestID, hostID = o.Origin()
 		}
 		if err := s.notifier.TestTargets(ctx, s.catalog.toNotify(b), n, requestID, hostID); err != nil {

@@ -75,7 +75,7 @@ func checkStatement(name string, st *policy.Statement, unfit bool) error {
 			continue
 		}
 		a, ok := strings.CutPrefix(strings.ToLower(a), "s3:")
-		ofObjects, ofBuckets := names(objectActions, a), names(bucketActions, a)
+		ofObjects, ofBuckets := matchesAnyWord(objectActions, a), matchesAnyWord(bucketActions, a)
 		switch {
 		case !ok || !ofObjects && !ofBuckets:
 			return malformedPolicy("Policy has invalid action")
@@ -98,8 +98,8 @@ func checkStatement(name string, st *policy.Statement, unfit bool) error {
 	return checkPrincipals(st.Principal)
 }
 
-// names reports whether a pattern matches one of the words in list.
-func names(list, pattern string) bool {
+// matchesAnyWord reports whether a pattern matches one of the words in list.
+func matchesAnyWord(list, pattern string) bool {
 	for word := range strings.FieldsSeq(list) {
 		if policy.Matches(pattern, word) {
 			return true
@@ -119,7 +119,7 @@ func validKey(key string) bool {
 			return tag != ""
 		}
 	}
-	return names(conditionKeys, key) && !strings.ContainsAny(key, "*?")
+	return matchesAnyWord(conditionKeys, key) && !strings.ContainsAny(key, "*?")
 }
 
 func checkPrincipals(ps *policy.PrincipalSet) error {

@@ -97,7 +97,8 @@ func checkConditions(st *policy.Statement, onObjects, onBucket bool) error {
 			pattern := strings.TrimPrefix(strings.ToLower(a), "s3:")
 			applies := false
 			for word := range strings.FieldsSeq(knowing) {
-				present := onObjects && names(objectActions, word) || onBucket && names(bucketActions, word)
+				present := onObjects && matchesAnyWord(objectActions, word) || onBucket &&
+					matchesAnyWord(bucketActions, word)
 				applies = applies || present && policy.Matches(pattern, word)
 			}
 			if !applies {

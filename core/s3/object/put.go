@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// piecesInRecord is the maximum number of blob references in a record. An object with more blobs has a manifest.
-const piecesInRecord = 4
+// maxInlineBlobRefs is the maximum number of blob references in a record. An object with more blobs has a manifest.
+const maxInlineBlobRefs = 4
 
 // inRecordLimit is the maximum size of an object in the record itself. Reading such an object needs no second lookup,
 // and the limit keeps the rows small that listings read.
@@ -98,8 +98,8 @@ func (s *Service) put(ctx context.Context, who *iam.Principal, in *PutInput) (*P
 
 var defaultChecksums = []checksum.Algorithm{defaultChecksum}
 
-// keepBody stores in the record where its data is. It returns the chunks of the manifest if the object data needs one.
-func (r *record) keepBody(in *storedBody) (chunks [][]byte) {
+// setBody stores in the record where its data is. It returns the chunks of the manifest if the object data needs one.
+func (r *record) setBody(in *storedBody) (chunks [][]byte) {
 	r.Flags &^= rows.FlagInRecord | rows.FlagInline | rows.FlagManifest
 	r.Detail.Blobs, r.Detail.Body = nil, nil
 	switch {
@@ -108,7 +108,7 @@ func (r *record) keepBody(in *storedBody) (chunks [][]byte) {
 		r.Detail.Body = in.inline
 	case len(in.inline) > 0:
 		r.Flags |= rows.FlagInline
-	case len(in.pieces) > piecesInRecord:
+	case len(in.pieces) > maxInlineBlobRefs:
 		r.Flags |= rows.FlagManifest
 		return rows.EncodeManifest([]rows.Part{
 			{Number: 1, Size: in.size, MD5: in.md5, Pieces: in.pieces, Layers: encryptionLayers(&r.Detail)},

@@ -20,7 +20,7 @@ type reader struct {
 	index   *index
 	access  *authorizer
 	keyring *keyring
-	bodies  *bodyStore
+	bodies  *dataStore
 	dialect *compat.Dialect
 }
 

@@ -104,7 +104,7 @@ func (tx *keyTx) rename(who *iam.Principal, in *RenameInput) error {
 	if err := tx.mayKeep(who, in.Source, src.cur); err != nil {
 		return err
 	}
-	if err := src.unlocked(src.cur); err != nil {
+	if err := src.checkUnlocked(src.cur); err != nil {
 		return err
 	}
 	if tx.cur != nil {

@@ -239,7 +239,7 @@ func (w *importWriter) writeReplica(ctx context.Context, rec *record, o *replica
 	mismatch := errs.New(errs.Invalid, BadDigest, "The body does not match the checksums of the original.")
 	if w.env.method != EncryptNone {
 		rec.Flags |= rows.FlagEncrypted
-		w.env.keep(&rec.Detail)
+		w.env.saveTo(&rec.Detail)
 	}
 	if !rec.Is(rows.FlagMultipart) {
 		in := ImportInput{Size: rec.Size}

@@ -15,7 +15,7 @@ import (
 
 // partsWriter stores object data part by part, as if it were uploaded in parts.
 type partsWriter struct {
-	bodies  *bodyStore
+	bodies  *dataStore
 	b       *bucket
 	key     string
 	env     *envelope

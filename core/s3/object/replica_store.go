@@ -22,7 +22,7 @@ type replicaStore struct {
 	index   *index
 	access  *authorizer
 	keyring *keyring
-	bodies  *bodyStore
+	bodies  *dataStore
 	reader  *reader
 	writer  *writer
 }

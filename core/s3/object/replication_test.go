@@ -37,7 +37,7 @@ func (f *remoteStore) encryption(key string) replication.Encryption {
 	return f.enc[key]
 }
 
-func (f *remoteStore) Knows(_ context.Context, to replication.RemoteBucket) (bool, error) {
+func (f *remoteStore) CanUse(_ context.Context, to replication.RemoteBucket) (bool, error) {
 	return slices.Contains(f.names, to.Name), nil
 }
 

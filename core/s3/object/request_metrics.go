@@ -25,7 +25,7 @@ func (s *ConfigService) MatchMetricsFilters(
 	ctx context.Context, bucket, key, version string,
 ) (account string, ids []string) {
 	b, err := s.catalog.bucket(ctx, bucket)
-	if err != nil || !b.settings.measured || s.catalog.checkOpen(b) != nil {
+	if err != nil || !b.settings.hasMetrics || s.catalog.checkOpen(b) != nil {
 		return "", nil
 	}
 	tags := sync.OnceValue(func() []string {

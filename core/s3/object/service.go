@@ -45,7 +45,7 @@ type Service struct {
 	index        *index
 	access       *authorizer
 	keyring      *keyring
-	bodies       *bodyStore
+	bodies       *dataStore
 	reader       *reader
 	writer       *writer
 	dialect      *compat.Dialect
@@ -114,7 +114,7 @@ func (s *Service) connectStorage(cfg *Config, shards *rows.ShardMap) {
 	s.index = &index{kv: s.kv, catalog: s.catalog}
 	s.access = &authorizer{iam: cfg.IAM, catalog: s.catalog, index: s.index, dialect: s.dialect}
 	s.keyring = &keyring{kms: cfg.Keys, iam: cfg.IAM, defaultEncryption: cfg.DefaultEncryption, dialect: s.dialect}
-	s.bodies = &bodyStore{
+	s.bodies = &dataStore{
 		kv: s.kv, blobs: cfg.Blobs, leases: s.Leases, log: cfg.Logger,
 		inlineLimit: cfg.InlineLimit, blobSize: cfg.BlobSize, maxUploads: cfg.MaxUploads,
 	}

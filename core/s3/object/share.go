@@ -166,7 +166,7 @@ func (wr *writer) storeShared(
 	if f.Import != nil && f.Import.ETag != "" {
 		rec.Import = &rows.Import{ETag: f.Import.ETag}
 	}
-	env.keep(&rec.Detail)
+	env.saveTo(&rec.Detail)
 	id, attempts := rows.NewVersionID(kv.TimeOf(wr.kv).Latest, rows.VersionID{}), 0
 	return wr.commitVersion(ctx, b, key, rec, id, env, cond, func(tx *keyTx) error {
 		// The read lease on src keeps the reference count above zero, unless the lease came too late or has expired.

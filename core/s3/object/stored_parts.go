@@ -46,7 +46,7 @@ func (tx *keyTx) putParts(r *record, parts storedParts) {
 
 // blobCopier writes new blobs with the content of blobs that are elsewhere.
 type blobCopier struct {
-	bodies  *bodyStore
+	bodies  *dataStore
 	read    func(context.Context, blobref.Ref, io.Writer) error
 	written []blobref.Ref
 	// samePartitions puts each copy in its original's partition. The encoded references then keep their length, so the

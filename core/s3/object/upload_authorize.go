@@ -25,10 +25,10 @@ var uploadKeys = [...]string{
 
 // keptConditions returns the condition keys that a new upload keeps: key, value, key, value …
 func keptConditions(who *iam.Principal) (pairs []string) {
-	if who.Facts == nil {
+	if who.ContextKeys == nil {
 		return nil
 	}
-	all := who.Facts.Conditions()
+	all := who.ContextKeys.Conditions()
 	for _, key := range uploadKeys {
 		if values := all[key]; len(values) > 0 {
 			pairs = append(pairs, key, values[0])
@@ -37,14 +37,14 @@ func keptConditions(who *iam.Principal) (pairs []string) {
 	return pairs
 }
 
-// uploadFacts adds the condition keys that were saved with an upload to the current request's condition keys.
-type uploadFacts struct {
-	request iam.Facts
+// uploadContextKeys adds the condition keys that were saved with an upload to the current request's condition keys.
+type uploadContextKeys struct {
+	request iam.ContextKeys
 	kept    []string
 }
 
-// Conditions implements iam.Facts.
-func (f uploadFacts) Conditions() map[string][]string {
+// Conditions implements iam.ContextKeys.
+func (f uploadContextKeys) Conditions() map[string][]string {
 	c := map[string][]string{}
 	if f.request != nil {
 		maps.Copy(c, f.request.Conditions())
@@ -56,7 +56,7 @@ func (f uploadFacts) Conditions() map[string][]string {
 }
 
 // Origin implements Origin.
-func (f uploadFacts) Origin() (address, request, host string) {
+func (f uploadContextKeys) Origin() (address, request, host string) {
 	if o, ok := f.request.(Origin); ok {
 		return o.Origin()
 	}
@@ -83,7 +83,7 @@ func (s *UploadService) authorizeUpload(
 			return nil, nil, err
 		}
 		if len(kept) > 0 {
-			who.Facts = uploadFacts{who.Facts, kept}
+			who.ContextKeys = uploadContextKeys{who.ContextKeys, kept}
 		}
 	} else if err != nil && errs.KindOf(err) != errs.NotFound {
 		return nil, nil, err

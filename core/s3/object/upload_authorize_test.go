@@ -15,7 +15,7 @@ import (
 type insisting struct{ *rules }
 
 func (i insisting) Authorize(ctx context.Context, r iam.Request) error {
-	if f := r.Principal.Facts; r.Action == "s3:PutObject" && (f == nil || f.Conditions()["s3:x-amz-acl"] == nil) {
+	if f := r.Principal.ContextKeys; r.Action == "s3:PutObject" && (f == nil || f.Conditions()["s3:x-amz-acl"] == nil) {
 		return errs.New(errs.Denied, iam.AccessDenied, "Access Denied")
 	}
 	return i.rules.Authorize(ctx, r)
@@ -25,7 +25,7 @@ func TestUploadKeepsTheConditionKeysOfItsCreation(t *testing.T) {
 	w := newWorld(t, func(c *object.Config) { c.IAM = insisting{c.IAM.(*rules)} })
 	w.bucket("bkt")
 	creator := alice
-	creator.Facts = iam.RequestKeys{"s3:x-amz-acl": {"bucket-owner-full-control"}}
+	creator.ContextKeys = iam.RequestKeys{"s3:x-amz-acl": {"bucket-owner-full-control"}}
 	id := testutil.MustGet(w.Uploads.CreateUpload(ctx, creator, &object.CreateUploadInput{Bucket: "bkt", Key: "k"}))(t).
 		UploadID
 	testutil.Must(t, w.Uploads.MayUploadPart(ctx, alice, "bkt", "k", id))

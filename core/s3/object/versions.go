@@ -60,7 +60,7 @@ func (tx *keyTx) write(r *record) error {
 			if tx.cur.Is(rows.FlagNull) {
 				r.NullBelow = tx.cur.ID
 			}
-			tx.archive()
+			tx.makeNoncurrent()
 		}
 	} else {
 		r.Flags |= rows.FlagNull
@@ -70,7 +70,7 @@ func (tx *keyTx) write(r *record) error {
 					return err
 				}
 			} else {
-				tx.archive()
+				tx.makeNoncurrent()
 				if err := tx.deleteOldNullVersion(tx.cur.NullBelow, r.cause.who, action); err != nil {
 					return err
 				}
@@ -87,8 +87,8 @@ func (tx *keyTx) write(r *record) error {
 	return nil
 }
 
-// archive makes the current version noncurrent.
-func (tx *keyTx) archive() {
+// makeNoncurrent makes the current version noncurrent.
+func (tx *keyTx) makeNoncurrent() {
 	tx.batch.Put(rows.VersionKey(tx.b.ID, tx.key, tx.cur.ID), tx.raw)
 }
 
@@ -180,7 +180,7 @@ func (tx *keyTx) latestNoncurrent() (*record, []byte, kv.Index, error) {
 // the blobs later, because requests may still be reading them. Every deletion of a version calls it, so it also checks
 // Object Lock.
 func (tx *keyTx) releaseVersion(r *record) error {
-	if err := tx.unlocked(r); err != nil {
+	if err := tx.checkUnlocked(r); err != nil {
 		return err
 	}
 	tx.count(r, -1)

@@ -28,7 +28,7 @@ type writer struct {
 	index       *index
 	access      *authorizer
 	keyring     *keyring
-	bodies      *bodyStore
+	bodies      *dataStore
 	quotas      *QuotaService
 	leases      *bloblease.Table
 	outbox      *outbox.Outbox
@@ -128,7 +128,7 @@ func (wr *writer) store(
 ) (*PutResult, error) {
 	if src.cipher = env.newCipher(rows.VersionID{}); src.cipher != nil {
 		rec.Flags |= rows.FlagEncrypted
-		env.keep(&rec.Detail)
+		env.saveTo(&rec.Detail)
 		src.inline = min(src.inline, src.cipher.payload())
 	}
 	id := rows.NewVersionID(kv.TimeOf(wr.kv).Latest, rows.VersionID{})
@@ -144,7 +144,7 @@ func (wr *writer) store(
 	}
 	maskETag(env.method, &env.key, &in.md5)
 	rec.Size, rec.MD5, rec.Sums = in.size, in.md5, in.sums
-	chunks := rec.keepBody(in)
+	chunks := rec.setBody(in)
 
 	res, err := wr.commitVersion(ctx, b, key, rec, id, env, cond, func(tx *keyTx) error {
 		tx.putBody(rec, in.inline, chunks)

@@ -10,8 +10,8 @@ type aggregate struct {
 	total value
 }
 
-// take adds one record to the aggregate.
-func (a *aggregate) take(e *env) error {
+// accumulate adds one record to the aggregate.
+func (a *aggregate) accumulate(e *env) error {
 	if a.x == nil {
 		a.n++
 		return nil

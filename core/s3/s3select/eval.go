@@ -70,7 +70,7 @@ func (u *unary) eval(e *env) (value, error) {
 		return nil, err
 	}
 	if u.op == "NOT" {
-		b, ok := truth(v)
+		b, ok := toCondition(v)
 		if !ok {
 			return nil, fail(codeArguments, "NOT applies only to conditions")
 		}
@@ -79,8 +79,8 @@ func (u *unary) eval(e *env) (value, error) {
 	return arithmetic("-", int64(0), v)
 }
 
-// truth converts v to a condition.
-func truth(v value) (is, ok bool) {
+// toCondition converts v to a condition.
+func toCondition(v value) (is, ok bool) {
 	switch v := v.(type) {
 	case bool:
 		return v, true
@@ -145,7 +145,7 @@ func (b *binary) logic(e *env) (value, error) {
 			unknown = true
 			continue
 		}
-		t, ok := truth(v)
+		t, ok := toCondition(v)
 		if !ok {
 			return nil, fail(codeArguments, "%s applies only to conditions", b.op)
 		}
@@ -174,7 +174,7 @@ func (i *is) eval(e *env) (value, error) {
 	case "MISSING":
 		_, yes = v.(missing)
 	case "TRUE", "FALSE":
-		t, ok := truth(v)
+		t, ok := toCondition(v)
 		yes = ok && t == (i.what == "TRUE")
 	}
 	return yes != i.not, nil
@@ -291,7 +291,7 @@ func (c *cases) eval(e *env) (value, error) {
 		if c.x != nil {
 			yes = !absent(subject) && !absent(v) && equal(subject, v)
 		} else {
-			yes, _ = truth(v)
+			yes, _ = toCondition(v)
 		}
 		if yes {
 			return e.eval(w.then)

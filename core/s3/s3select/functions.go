@@ -159,7 +159,7 @@ func (c *cast) eval(e *env) (value, error) {
 		if n, ok := v.(int64); ok {
 			return n != 0, nil
 		}
-		b, ok := truth(v)
+		b, ok := toCondition(v)
 		if !ok {
 			return bad()
 		}

@@ -59,7 +59,7 @@ func lex(s string) ([]token, error) {
 			}
 			i += n
 			out = append(out, token{k, text, start})
-		case isDigit(c) || c == '.' && i+1 < len(s) && isDigit(s[i+1]) && !follows(out):
+		case isDigit(c) || c == '.' && i+1 < len(s) && isDigit(s[i+1]) && !continuesPath(out):
 			i += number(s[i:])
 			out = append(out, token{tokNumber, s[start:i], start})
 		case isLetter(c) || c == '_' || c >= utf8.RuneSelf:
@@ -79,8 +79,8 @@ func lex(s string) ([]token, error) {
 	return append(out, token{kind: tokEnd, at: len(s)}), nil
 }
 
-// follows reports whether a dot continues a path: s._1.5 does not contain a number.
-func follows(out []token) bool {
+// continuesPath reports whether a dot continues a path: s._1.5 does not contain a number.
+func continuesPath(out []token) bool {
 	if len(out) == 0 {
 		return false
 	}

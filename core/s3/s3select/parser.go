@@ -110,7 +110,7 @@ func (p *parser) statement() error {
 	if p.peek().kind != tokEnd {
 		return p.unexpected("expected the end")
 	}
-	return p.resolve()
+	return p.checkAggregates()
 }
 
 func (p *parser) selectList() error {
@@ -230,8 +230,8 @@ func (p *parser) steps(s []step) ([]step, error) {
 	}
 }
 
-// resolve rejects a select list that mixes aggregates with plain columns or *.
-func (p *parser) resolve() error {
+// checkAggregates rejects a select list that mixes aggregates with plain columns or *.
+func (p *parser) checkAggregates() error {
 	if len(p.st.sums) == 0 {
 		return nil
 	}

@@ -136,13 +136,13 @@ func (r *Runner) Next(dst []byte) ([]byte, error) {
 		if err != nil {
 			return dst, err
 		}
-		if yes, _ := truth(v); !yes {
+		if yes, _ := toCondition(v); !yes {
 			return dst, nil
 		}
 	}
 	if len(r.st.sums) > 0 {
 		for _, a := range r.st.sums {
-			if err := a.take(&r.env); err != nil {
+			if err := a.accumulate(&r.env); err != nil {
 				return dst, err
 			}
 		}

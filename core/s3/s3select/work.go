@@ -37,13 +37,13 @@ type work struct {
 func (w *work) spend(n int) bool {
 	w.spent += int64(n)
 	if w.since += int64(n); w.since >= workBetween {
-		w.look()
+		w.checkpoint()
 	}
 	return w.err == nil
 }
 
-// look enforces the per-record step limit and calls pause. It stores a failure in w.err.
-func (w *work) look() {
+// checkpoint enforces the per-record step limit and calls pause. It stores a failure in w.err.
+func (w *work) checkpoint() {
 	w.since = 0
 	if w.err == nil && w.spent > w.costs.record {
 		w.err = errCost
@@ -118,7 +118,7 @@ func (c *counted) Read(p []byte) (int, error) {
 	c.n += int64(n)
 	if w := c.work; w != nil {
 		if w.since += int64(n); w.since >= workBetween {
-			w.look()
+			w.checkpoint()
 		}
 	}
 	return n, err

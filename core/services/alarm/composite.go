@@ -163,14 +163,16 @@ func (s *Service) reconcileComposite(ctx context.Context, key id) (result contro
 			// The child may be gone: Auto Scaling deletes its own alarms.
 			states[name] = cmp.Or(opt.Value(child).State, Insufficient)
 		}
-		result.AgainAfter, err = a.follow(tx, func(name string) State { return states[s.nameIn(a.Account, name)] })
+		result.AgainAfter, err = a.planComposite(tx, func(name string) State {
+			return states[s.nameIn(a.Account, name)]
+		})
 		return err
 	})
 	return result, err
 }
 
-// follow plans the next change of a composite alarm, or returns the time until that change.
-func (a *Alarm) follow(tx table.Tx, stateOf func(string) State) (time.Duration, error) {
+// planComposite plans the next change of a composite alarm, or returns the time until that change.
+func (a *Alarm) planComposite(tx table.Tx, stateOf func(string) State) (time.Duration, error) {
 	c, s, to := a.Composite, &a.Suppression, Status{State: OK, Reason: "The rule is false."}
 	holds, err := evaluateRule(c.Rule, stateOf)
 	if err != nil {
@@ -181,7 +183,7 @@ func (a *Alarm) follow(tx table.Tx, stateOf func(string) State) (time.Duration, 
 	if raised := slices.IndexFunc(c.Children, func(name string) bool { return stateOf(name) == InAlarm }); raised >= 0 {
 		to.Reason += " The alarm " + c.Children[raised] + " is in the state ALARM."
 	}
-	young, left := leastStateAge-time.Since(a.Changed), time.Until(s.Until)
+	young, left := minStateAge-time.Since(a.Changed), time.Until(s.Until)
 	switch suppressed := stateOf(c.Suppressor) == InAlarm; {
 	case to.State != a.State && young > 0 && a.State != Insufficient:
 		return young, nil

@@ -24,8 +24,8 @@ const evaluationTimeout = 30 * time.Second
 // read and compute.
 const evaluationMemory = 64 << 20
 
-// leastStateAge is the minimum duration of a state, so that a client who set the state can observe it.
-const leastStateAge = 5 * time.Second
+// minStateAge is the minimum duration of a state, so that a client who set the state can observe it.
+const minStateAge = 5 * time.Second
 
 // Run evaluates the alarms, performs their actions and trims their history, on the coordinator, until ctx is done.
 func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
@@ -149,7 +149,7 @@ func (e *evaluator) reconcile(ctx context.Context, key id) (controller.Result, e
 
 // apply evaluates an alarm, and changes its state or executes its scaling policies again.
 func (e *evaluator) apply(ctx context.Context, a *Alarm, revision kv.Index, end int64) error {
-	if time.Since(a.Changed) < leastStateAge {
+	if time.Since(a.Changed) < minStateAge {
 		return nil
 	}
 	if e.cfg.Account != nil {

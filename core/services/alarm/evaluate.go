@@ -66,11 +66,11 @@ func (s *Service) evaluate(ctx context.Context, a *Alarm, end int64) (Status, er
 			return Status{}, nil
 		}
 	}
-	return a.judge(times, results[0].Values, end), nil
+	return a.evaluateDatapoints(times, results[0].Values, end), nil
 }
 
-// judge applies AWS's rules to the newest datapoints, of which there are at most EvaluationPeriods.
-func (d *Definition) judge(times []int64, values map[int64]float64, end int64) Status {
+// evaluateDatapoints applies AWS's rules to the newest datapoints, of which there are at most EvaluationPeriods.
+func (d *Definition) evaluateDatapoints(times []int64, values map[int64]float64, end int64) Status {
 	period, missing, breaching := metric.PeriodOf(d.Queries), d.EvaluationPeriods-len(times), 0
 	recent := make([]float64, len(times))
 	for i, t := range times {

@@ -132,7 +132,7 @@ func (s *Service) trimHistory(ctx context.Context, account id) (result controlle
 			oldest := historyAt(string(account), now.Earliest.Add(-historyRetention))
 			it := v.Scan(below(historyPrefix + string(account)))
 			for n, ok := 0, it.Last(); ok && len(b.Ops) < step; n, ok = n+1, it.Prev() {
-				if n >= maxEvents || now.Doubt == nil && bytes.Compare(it.Key(), oldest) < 0 {
+				if n >= maxEvents || now.Untrusted == nil && bytes.Compare(it.Key(), oldest) < 0 {
 					b.Delete(bytes.Clone(it.Key()))
 				} else {
 					result.AgainAfter = 24 * time.Hour

@@ -82,7 +82,7 @@ func (t *Trail) serve(ctx context.Context, request []byte) (_ []byte, err error)
 		return nil, err
 	}
 	if m.Op == opHandOver {
-		err = t.save(ctx, true)
+		err = t.replicate(ctx, true)
 	} else {
 		response, err = t.copies.serve(&m)
 	}
@@ -99,9 +99,9 @@ func (t *Trail) holders() []string {
 	return t.cfg.Cluster.AuditHolders()
 }
 
-// save adopts the records of removed nodes, and brings the copy of this node's logs up to date. A node that is leaving
-// also adopts the records of the nodes that do not respond, because those nodes cannot make another copy.
-func (t *Trail) save(ctx context.Context, leaving bool) error {
+// replicate adopts the records of removed nodes, and brings the copy of this node's logs up to date. A node that is
+// leaving also adopts the records of the nodes that do not respond, because those nodes cannot make another copy.
+func (t *Trail) replicate(ctx context.Context, leaving bool) error {
 	unlock, err := acquire(ctx, t.copying)
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (t *Trail) save(ctx context.Context, leaving bool) error {
 	defer unlock()
 	for _, node := range t.copies.nodes() {
 		if member, up := t.cfg.Cluster.Membership(node); !member || leaving && !up {
-			err = errors.Join(err, t.copies.giveTo(ctx, node, t.logs()))
+			err = errors.Join(err, t.copies.moveTo(ctx, node, t.logs()))
 		}
 	}
 	if err = errors.Join(err, t.copyToHolder(ctx)); err != nil {

@@ -205,8 +205,8 @@ func (l *Log) receive(batch []fileState, disk diskspace.Disk) error {
 	return nil
 }
 
-// giveTo moves the files of a node's copy to the logs of this node.
-func (c *copies) giveTo(ctx context.Context, node string, own map[string]*Log) error {
+// moveTo moves the files of a node's copy to the logs of this node.
+func (c *copies) moveTo(ctx context.Context, node string, own map[string]*Log) error {
 	c.changing.Lock()
 	defer c.changing.Unlock()
 	if err := c.open(); err != nil {

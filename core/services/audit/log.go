@@ -198,7 +198,7 @@ func (l *Log) write(s *allotment, pieces [][]byte, millis int64) error {
 			f = l.newFile(s, l.number+1)
 		}
 		err = l.onAnyDisk(func(dir string) error {
-			f.path = l.place(dir, s, f.number)
+			f.path = l.newFilePath(dir, s, f.number)
 			return l.writeTo(f, line)
 		})
 	}
@@ -213,11 +213,11 @@ func (l *Log) write(s *allotment, pieces [][]byte, millis int64) error {
 
 // newFile adds an empty file to an allotment. The file is created when it is opened.
 func (l *Log) newFile(s *allotment, number int64) *file {
-	return l.addFile(s, l.place(l.dirs()[0], s, number), number)
+	return l.addFile(s, l.newFilePath(l.dirs()[0], s, number), number)
 }
 
-// place returns the path of a new file.
-func (l *Log) place(root string, s *allotment, number int64) string {
+// newFilePath returns the path of a new file.
+func (l *Log) newFilePath(root string, s *allotment, number int64) string {
 	dir := filepath.Join(root, s.account.name)
 	l.dirty[dir], l.dirty[root] = true, true
 	return filepath.Join(dir, fmt.Sprintf("%013d-%s.jsonl", number, s.name))

@@ -216,7 +216,7 @@ func (n *nodes) ServeAudit(serve func(context.Context, []byte) ([]byte, error)) 
 	*n = append(*n, serve)
 }
 
-func (n *nodes) AskAudits(ctx context.Context, request []byte, accept func([]byte) error) (missing int) {
+func (n *nodes) QueryAuditLogs(ctx context.Context, request []byte, accept func([]byte) error) (missing int) {
 	for _, serve := range (*n)[1:] {
 		if response, err := serve(ctx, request); err != nil || accept(response) != nil {
 			missing++

@@ -10,9 +10,9 @@ import (
 type Nodes interface {
 	// ServeAudit registers serve as the handler for other nodes' requests.
 	ServeAudit(serve func(ctx context.Context, request []byte) ([]byte, error))
-	// AskAudits sends a request to all other nodes, and calls accept with one response at a time. It returns how many
-	// nodes have not responded, or have sent a response that accept refused.
-	AskAudits(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
+	// QueryAuditLogs sends a request to all other nodes, and calls accept with one response at a time. It returns how
+	// many nodes have not responded, or have sent a response that accept refused.
+	QueryAuditLogs(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
 }
 
 // Source holds the records of one node. *Trail and *Log implement it.
@@ -51,7 +51,7 @@ func (s *Search) Lookup(ctx context.Context, q Query) (p Page, missing int, err 
 	if p, err = s.local.Lookup(ctx, q); err != nil {
 		return p, 0, err
 	}
-	missing = s.nodes.AskAudits(ctx, request, func(response []byte) error {
+	missing = s.nodes.QueryAuditLogs(ctx, request, func(response []byte) error {
 		var other Page
 		if err := json.Unmarshal(response, &other); err != nil {
 			return fmt.Errorf("audit: %w", err)

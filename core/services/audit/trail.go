@@ -97,7 +97,7 @@ func (t *Trail) flush(ctx context.Context) error {
 	if err != nil && ctx.Err() == nil { // an error, not the controller's warning, because records may be lost
 		t.cfg.Logger.Error("cannot sync or deliver the audit log; retrying later", "err", err)
 	}
-	return errors.Join(err, t.save(ctx, false))
+	return errors.Join(err, t.replicate(ctx, false))
 }
 
 func (t *Trail) deliver(ctx context.Context) error {
@@ -118,7 +118,7 @@ func (t *Trail) Close() error {
 	err := t.deliver(delivering)
 	copying, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	if err = errors.Join(err, t.save(copying, false)); err != nil { // as when the other nodes have stopped first
+	if err = errors.Join(err, t.replicate(copying, false)); err != nil { // as when the other nodes have stopped first
 		t.cfg.Logger.Warn("the latest audit records will not be delivered or copied until the next start", "err", err)
 	}
 	t.copies.close()

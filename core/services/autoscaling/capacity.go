@@ -36,7 +36,7 @@ func (r *review) scale() {
 			cause := r.Cause + "  " + r.because(difference, "started", "increasing", have, target)
 			r.growth = growth{count: r.takeFromPool(target-have, cause), cause: cause}
 		}
-	case surge > 0 && have-extra-target < r.heaviest(): // the excess is part of a replacement
+	case surge > 0 && have-extra-target < r.largestWeight(): // the excess is part of a replacement
 	case have-extra > target:
 		if r.runs(processTerminate) {
 			cause := r.Cause + "  " + r.because(difference, "taken out of service", "shrinking", have, target)
@@ -52,7 +52,7 @@ func (r *review) scale() {
 // shrink removes up to the given capacity from service.
 func (r *review) shrink(excess int, cause string) {
 	vacant := r.poolSize() - r.count((*Member).pooled)
-	for _, m := range r.choose(r.members((*Member).expendable), excess) {
+	for _, m := range r.choose(r.members((*Member).canScaleIn), excess) {
 		if excess -= m.capacity(); excess < 0 {
 			return
 		}
@@ -66,7 +66,7 @@ func (r *review) shrink(excess int, cause string) {
 	}
 }
 
-func (m *Member) expendable() bool { return m.active() && !m.Protected && !m.Extra }
+func (m *Member) canScaleIn() bool { return m.active() && !m.Protected && !m.Extra }
 
 // replacementWarmup returns the seconds for which a new member must be in service before it replaces another.
 func (g *Group) replacementWarmup() int { return *cmp.Or(g.DefaultWarmup, &g.GracePeriod) }
@@ -98,7 +98,7 @@ func (r *review) rebalance() {
 	zones, counts := r.Zones(), r.perZone()
 	emptiest := slices.MinFunc(zones, func(a, b string) int { return counts[a] - counts[b] })
 	misplaced := r.members(func(m *Member) bool {
-		return m.expendable() && (counts[m.Zone] > counts[emptiest]+1 || !slices.Contains(zones, m.Zone))
+		return m.canScaleIn() && (counts[m.Zone] > counts[emptiest]+1 || !slices.Contains(zones, m.Zone))
 	})
 	if len(misplaced) > 0 && r.due(r.RebalanceAfter) && r.due(r.Retry.NotBefore) {
 		r.growth = growth{count: 1, zone: emptiest, spot: misplaced[0].Spot,
@@ -115,9 +115,9 @@ func (r *review) choose(candidates []*Member, n int) (chosen []*Member) {
 	mixed, onDemand := r.launcher().Mixed, r.capacity(func(m *Member) bool { return m.active() && !m.Spot })
 	surplus := func(m *Member) bool { return mixed != nil && m.Spot == (onDemand <= mixed.onDemand(r.Desired)) }
 	order := func(a, b *Member) int {
-		order := cmp.Or(first(!serving[a], !serving[b]), first(a.Outdated, b.Outdated),
-			first(!slices.Contains(zones, a.Zone), !slices.Contains(zones, b.Zone)),
-			first(surplus(a), surplus(b)), counts[b.Zone]-counts[a.Zone])
+		order := cmp.Or(trueFirst(!serving[a], !serving[b]), trueFirst(a.Outdated, b.Outdated),
+			trueFirst(!slices.Contains(zones, a.Zone), !slices.Contains(zones, b.Zone)),
+			trueFirst(surplus(a), surplus(b)), counts[b.Zone]-counts[a.Zone])
 		for k := 0; order == 0 && k < len(policies); k++ {
 			order = r.compare(policies[k], a, b)
 		}
@@ -152,8 +152,8 @@ func (r *review) choose(candidates []*Member, n int) (chosen []*Member) {
 	return chosen
 }
 
-// first sorts true before false.
-func first(a, b bool) int {
+// trueFirst sorts true before false.
+func trueFirst(a, b bool) int {
 	switch {
 	case a == b:
 		return 0
@@ -175,10 +175,10 @@ func (r *review) compare(policy string, a, b *Member) int {
 	case "ClosestToNextInstanceHour":
 		return cmp.Compare(r.now.Sub(b.Launched)%time.Hour, r.now.Sub(a.Launched)%time.Hour)
 	case "OldestLaunchConfiguration":
-		return first(a.Configuration != r.current.Configuration, b.Configuration != r.current.Configuration)
+		return trueFirst(a.Configuration != r.current.Configuration, b.Configuration != r.current.Configuration)
 	case "OldestLaunchTemplate":
-		return cmp.Or(first(a.TemplateID != r.current.TemplateID, b.TemplateID != r.current.TemplateID),
-			first(a.Source != r.current, b.Source != r.current), len(a.Version)-len(b.Version),
+		return cmp.Or(trueFirst(a.TemplateID != r.current.TemplateID, b.TemplateID != r.current.TemplateID),
+			trueFirst(a.Source != r.current, b.Source != r.current), len(a.Version)-len(b.Version),
 			strings.Compare(a.Version, b.Version))
 	}
 	return cmp.Or(r.compare("OldestLaunchConfiguration", a, b), r.compare("OldestLaunchTemplate", a, b),

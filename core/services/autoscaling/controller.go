@@ -101,7 +101,7 @@ func (s *Service) addGroupOf(instance []byte, add func(string)) {
 		return // a corrupt instance record is reported by its readers
 	}
 	if name, ok := membership.Group(i.Fleet); ok {
-		s.health.note(i.Account+name, i.ID)
+		s.health.markChanged(i.Account+name, i.ID)
 		add(i.Account + name)
 	}
 }
@@ -158,7 +158,7 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 	}
 	inputs := review{traffic: s.syncTargets(ctx, g), healthy: s.health.begin(key)}
 	if g.MaxLifetime > 0 {
-		if now := kv.TimeOf(s.cfg.Store); now.Doubt == nil {
+		if now := kv.TimeOf(s.cfg.Store); now.Untrusted == nil {
 			inputs.earliest = now.Earliest
 		}
 	}

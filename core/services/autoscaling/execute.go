@@ -46,7 +46,7 @@ func (s *Service) Execute(ctx context.Context, ref Ref, name string, honorCooldo
 		case honorCooldown && e.coolingDown():
 			return cooldownError()
 		}
-		e.scaleSimply(p, what)
+		e.applySimpleScaling(p, what)
 		return nil
 	})
 }
@@ -64,7 +64,7 @@ func (s *Service) trigger(e *edit, p *Policy, t alarm.Trigger) (err error) {
 	case p.Disabled || !e.runs(processAlarms) || !t.At.After(p.Triggered):
 	case p.Type == SimpleScaling:
 		if !e.coolingDown() {
-			e.scaleSimply(p, what)
+			e.applySimpleScaling(p, what)
 		}
 	case len(t.Datapoints) == 0:
 		return Invalid("The policy %s needs a datapoint of the alarm's metric.", p.Name)
@@ -108,13 +108,13 @@ func (p *Policy) adjust(capacity, by int) int {
 	return capacity + by
 }
 
-func (e *edit) scaleSimply(p *Policy, what string) {
+func (e *edit) applySimpleScaling(p *Policy, what string) {
 	e.setDesired(e.clamp(p.adjust(e.Desired, *p.Adjustment)), *cmp.Or(p.Cooldown, &e.DefaultCooldown), what)
 }
 
-// warm returns the capacity that has finished instance warmup, and whether other members are still warming up. The
-// warmup lasts at least atLeast seconds.
-func (e *edit) warm(p *Policy, atLeast int) (capacity int, warming bool) {
+// warmedCapacity returns the capacity that has finished instance warmup, and whether other members are still warming
+// up. The warmup lasts at least atLeast seconds.
+func (e *edit) warmedCapacity(p *Policy, atLeast int) (capacity int, warming bool) {
 	warmup := seconds(max(*cmp.Or(p.Warmup, e.DefaultWarmup, &e.DefaultCooldown), atLeast))
 	n := e.capacity(func(m *Member) bool { return m.inService() && e.now.Sub(m.Since) >= warmup })
 	return min(n, e.Desired), n < e.capacity((*Member).active)
@@ -134,7 +134,7 @@ func (e *edit) scaleByStep(p *Policy, breach float64, what string) error {
 	if step == nil {
 		return Invalid("No step adjustment found for a metric value that differs by %g from the threshold.", breach)
 	}
-	capacity, warming := e.warm(p, 0)
+	capacity, warming := e.warmedCapacity(p, 0)
 	if n := p.adjust(e.Desired, step.Adjustment); n > e.Desired {
 		e.setDesired(e.clamp(max(p.adjust(capacity, step.Adjustment), e.Desired)), 0, what)
 	} else if !warming {
@@ -147,7 +147,7 @@ func (e *edit) scaleByStep(p *Policy, breach float64, what string) error {
 // shared evenly.
 func (e *edit) track(p *Policy, value float64, high bool, others *proposals, what string) {
 	settle := 2 * p.Tracking.Period // long enough for one complete datapoint after a capacity change
-	capacity, warming := e.warm(p, settle)
+	capacity, warming := e.warmedCapacity(p, settle)
 	if e.Desired == 0 {
 		capacity = 1
 	}
@@ -159,9 +159,9 @@ func (e *edit) track(p *Policy, value float64, high bool, others *proposals, wha
 	}
 }
 
-// proposalLife is how long a scale-in proposal stays valid. It exceeds the interval at which an alarm repeats its
+// proposalTTL is how long a scale-in proposal stays valid. It exceeds the interval at which an alarm repeats its
 // action.
-const proposalLife = 90 * time.Second
+const proposalTTL = 90 * time.Second
 
 // proposals holds the capacity that each target tracking policy would scale in to. It is kept in memory only; a new
 // coordinator rebuilds it from the next alarm actions.
@@ -182,7 +182,7 @@ func (all *proposals) agree(e *edit, p *Policy, capacity int) int {
 	if all.byPolicy == nil {
 		all.byPolicy = map[string]proposal{}
 	}
-	maps.DeleteFunc(all.byPolicy, func(_ string, p proposal) bool { return e.now.Sub(p.at) > proposalLife })
+	maps.DeleteFunc(all.byPolicy, func(_ string, p proposal) bool { return e.now.Sub(p.at) > proposalTTL })
 	all.byPolicy[p.ARN] = proposal{capacity, e.now}
 	for _, other := range e.Policies {
 		if other.Tracking == nil || other.Tracking.NoScaleIn || other.Disabled {

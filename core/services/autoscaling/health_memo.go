@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// memoLife is how long a group's cached health results are valid.
-const memoLife = time.Minute
+// healthCacheTTL is how long a group's cached health results are valid.
+const healthCacheTTL = time.Minute
 
-// healthMemo caches which instances have passed EC2's health checks and have not changed since, so that a review (a
+// healthCache caches which instances have passed EC2's health checks and have not changed since, so that a review (a
 // reconciliation pass) of a large group reads only the others. It is keyed by account ID plus group name.
-type healthMemo struct {
+type healthCache struct {
 	mu     sync.Mutex
 	groups map[string]*groupHealth
 }
@@ -23,12 +23,12 @@ type groupHealth struct {
 
 // begin returns the instances that are known to be healthy. The review may add to them. It must read the metadata store
 // only after this call: a later change is then noted for the next review.
-func (h *healthMemo) begin(key string) map[string]bool {
+func (h *healthCache) begin(key string) map[string]bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	g := h.groups[key]
 	if g == nil || time.Now().After(g.expires) {
-		g = &groupHealth{map[string]bool{}, map[string]bool{}, time.Now().Add(memoLife)}
+		g = &groupHealth{map[string]bool{}, map[string]bool{}, time.Now().Add(healthCacheTTL)}
 		if h.groups == nil {
 			h.groups = map[string]*groupHealth{}
 		}
@@ -41,8 +41,8 @@ func (h *healthMemo) begin(key string) map[string]bool {
 	return g.healthy
 }
 
-// note records that an instance or its host has changed.
-func (h *healthMemo) note(key, instance string) {
+// markChanged records that an instance or its host has changed.
+func (h *healthCache) markChanged(key, instance string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if g := h.groups[key]; g != nil {
@@ -50,13 +50,13 @@ func (h *healthMemo) note(key, instance string) {
 	}
 }
 
-func (h *healthMemo) forget(key string) {
+func (h *healthCache) forget(key string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.groups, key)
 }
 
-func (h *healthMemo) clear() {
+func (h *healthCache) clear() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.groups = nil

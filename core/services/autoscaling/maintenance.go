@@ -34,7 +34,7 @@ func (g *Group) bounds(p Maintenance) (least, most int) {
 		least--
 	}
 	if g.Desired > 0 {
-		most = max(most, least+g.heaviest())
+		most = max(most, least+g.largestWeight())
 	}
 	return least, most
 }

@@ -229,8 +229,8 @@ func (g *Group) weight(types *instancetype.Catalogue, kind string, old int) int 
 	return old
 }
 
-// heaviest returns the largest capacity of one member.
-func (g *Group) heaviest() int {
+// largestWeight returns the largest capacity of one member.
+func (g *Group) largestWeight() int {
 	most := 1
 	for _, m := range g.Members {
 		most = max(most, m.Weight)

@@ -27,9 +27,9 @@ const (
 	testEvent      = "autoscaling:TEST_NOTIFICATION"
 
 	maxTopics = 10
-	// noticeLife is how long a message is retried.
-	noticeLife = 2 * time.Hour
-	timeLayout = "2006-01-02T15:04:05.000Z"
+	// noticeRetryPeriod is how long a message is retried.
+	noticeRetryPeriod = 2 * time.Hour
+	timeLayout        = "2006-01-02T15:04:05.000Z"
 )
 
 // NotificationTypes returns the event types that an Auto Scaling group can publish to an SNS topic.
@@ -78,7 +78,7 @@ func (s *Service) send(ctx context.Context, n *notice) error {
 	if err != nil {
 		return err
 	}
-	who.Facts = iam.RequestKeys{"aws:requestedregion": {s.cfg.Region}, "aws:securetransport": {"true"}}
+	who.ContextKeys = iam.RequestKeys{"aws:requestedregion": {s.cfg.Region}, "aws:securetransport": {"true"}}
 	if n.Message["Event"] != nil {
 		n.Message["AutoScalingGroupARN"] = group
 	}
@@ -108,14 +108,15 @@ func (s *Service) sendTest(ctx context.Context, g *Group, target, role string) e
 		errs.Clip(cmp.Or(role, RoleARN(g.Account, g.RoleSuffix))))
 }
 
-// sendNotice sends a queued message and deletes it from noticeTable. Temporary failures are retried for noticeLife.
+// sendNotice sends a queued message and deletes it from noticeTable. Temporary failures are retried for
+// noticeRetryPeriod.
 func (s *Service) sendNotice(ctx context.Context, key string) (result controller.Result, err error) {
 	account, name := key[:records.AccountIDLength], key[records.AccountIDLength:]
 	n, err := noticeTable.Get(s.cfg.Records.Latest(ctx), account, name)
 	if n == nil {
 		return result, err
 	}
-	if err := s.send(ctx, n); queue.IsTemporary(err) && !kv.TimeOf(s.cfg.Store).Passed(n.At.Add(noticeLife)) {
+	if err := s.send(ctx, n); queue.IsTemporary(err) && !kv.TimeOf(s.cfg.Store).Passed(n.At.Add(noticeRetryPeriod)) {
 		return result, err
 	}
 	return result, s.update(ctx, account, func(tx *records.Tx) error { return noticeTable.Delete(tx.Tables(), name) })

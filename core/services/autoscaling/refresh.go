@@ -165,7 +165,8 @@ func (f *Refresh) waitsFor(m *Member) bool {
 }
 
 func (g *Group) checkReversible(f *Refresh) error {
-	if f.Desired == nil || f.Rollback != nil || slices.ContainsFunc(g.Launcher.templates(), (*Launcher).follows) {
+	if f.Desired == nil || f.Rollback != nil ||
+		slices.ContainsFunc(g.Launcher.templates(), (*Launcher).usesVersionAlias) {
 		return errs.New(errs.Conflict, "IrreversibleInstanceRefresh",
 			"An instance refresh can be rolled back once, if "+
 				"it has a desired configuration and the group does not use the version $Latest or $Default.")
@@ -264,7 +265,7 @@ func (r *review) advanceRefresh() (surge int) {
 	old := r.members(f.replaces)
 	available := r.capacity(func(m *Member) bool { return m.Outdated && m.inService() || r.ready(m, *f.Warmup) })
 	todo := len(old) - f.spared()
-	remaining := min(f.Total, len(old)+max(0, r.Desired-available+r.heaviest()-1)/r.heaviest())
+	remaining := min(f.Total, len(old)+max(0, r.Desired-available+r.largestWeight()-1)/r.largestWeight())
 	if remaining < f.Remaining {
 		f.Progress, f.Progressed = Progress{100 * (f.Total - remaining) / f.Total, remaining}, r.now
 	}

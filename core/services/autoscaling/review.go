@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// shortLife is the age below which an instance that ends by itself counts as a failed launch.
-	shortLife = time.Minute
+	// minHealthyLifetime is the age below which an instance that ends by itself counts as a failed launch.
+	minHealthyLifetime = time.Minute
 	// impairedFor is how long a status check must have failed. The instance of a lost host may be recovered meanwhile.
 	impairedFor = time.Minute
 	// pollInterval applies while a group waits for a load balancer to drain a member, or to find a new member healthy.
@@ -28,7 +28,7 @@ type review struct {
 	current  Source // the group's source, resolved to a version; zero if that template is deleted
 	alarm    string // an alarm of the active refresh that is in the state ALARM
 	hosts    map[string]*records.Host
-	healthy  map[string]bool // see healthMemo
+	healthy  map[string]bool // see healthCache
 	earliest time.Time       // lower bound on the current time; zero if clock skew is suspected
 
 	terminated []string  // IDs of the instances that this pass terminates
@@ -170,7 +170,7 @@ func (r *review) advanceActive(m *Member, i *records.Instance) error {
 		}
 		r.Cause = r.because("an instance was taken out of service in response to %s", m.Unhealthy)
 		r.terminate(m, r.Cause)
-		if finding != "" && r.now.Sub(m.Launched) < shortLife && i.Reason.Code != records.ReasonUserShutdown {
+		if finding != "" && r.now.Sub(m.Launched) < minHealthyLifetime && i.Reason.Code != records.ReasonUserShutdown {
 			r.Retry.BackOff()
 		}
 	case finding != "":

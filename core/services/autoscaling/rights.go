@@ -27,7 +27,7 @@ const (
 func (s *Service) linkedRole(ctx context.Context, account, suffix string) (ec2policy.Caller, error) {
 	who, err := s.cfg.IAM.LinkedRoles.Assume(ctx, account, ServiceName, suffix)
 	keys := ec2policy.Keys{"aws:requestedregion": {s.cfg.Region}}
-	who.Facts = iam.RequestKeys(keys)
+	who.ContextKeys = iam.RequestKeys(keys)
 	return ec2policy.Caller{Principal: who, Keys: keys}, err
 }
 
@@ -148,7 +148,7 @@ func (s *Service) checkVersion(ctx context.Context, g *Group, l *Launcher, all [
 		return nil
 	}
 	pinned := own[0].Source
-	if !l.follows() || l.Checked == pinned.Version {
+	if !l.usesVersionAlias() || l.Checked == pinned.Version {
 		return nil
 	}
 	t, version, err := s.cfg.Templates.Get(ctx, launchtemplate.Ref{Account: g.Account, ID: l.TemplateID}, l.Version)
@@ -184,15 +184,15 @@ func (s *Service) checkAuthor(ctx context.Context, g *Group, own []choice, autho
 	return Invalid("%s", message)
 }
 
-// follows reports whether a launcher uses the version $Latest or $Default.
-func (l *Launcher) follows() bool { return strings.HasPrefix(l.Version, "$") }
+// usesVersionAlias reports whether a launcher uses the version $Latest or $Default.
+func (l *Launcher) usesVersionAlias() bool { return strings.HasPrefix(l.Version, "$") }
 
 // checkedVersions returns the numbers of the versions that a group may launch now, by their positions in
 // Launcher.templates. A new version is checked right away, so that later launches work even if its author has been
 // deleted by then.
 func (s *Service) checkedVersions(ctx context.Context, g *Group) map[int]string {
 	templates, checked := g.launcher().templates(), map[int]string{}
-	if g.Deleting || !slices.ContainsFunc(templates, (*Launcher).follows) {
+	if g.Deleting || !slices.ContainsFunc(templates, (*Launcher).usesVersionAlias) {
 		return nil
 	}
 	all, err := s.choices(ctx, g.Account, g.launcher()) // the next launch reports any error

@@ -110,8 +110,8 @@ func (s *Service) DeleteSchedule(ctx context.Context, ref Ref, name string) erro
 
 // runSchedules runs the actions that are due. After an outage each runs once, in the order of their latest occurrences.
 func (r *review) runSchedules() {
-	if r.tx.Clock.Doubt != nil && len(r.Schedules) > 0 { // an action may terminate instances
-		r.due(r.now.Add(controller.DoubtPause))
+	if r.tx.Clock.Untrusted != nil && len(r.Schedules) > 0 { // an action may terminate instances
+		r.due(r.now.Add(controller.ClockSkewRetry))
 		return
 	}
 	var due []Schedule

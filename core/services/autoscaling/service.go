@@ -58,7 +58,7 @@ type Service struct {
 	proposals proposals
 	listeners listeners
 	members   *memberCache
-	health    healthMemo
+	health    healthCache
 	began     time.Time // when this node became the coordinator
 }
 
@@ -223,7 +223,7 @@ func (s *Service) applyLaunch(ctx context.Context, e *edit, caller ec2policy.Cal
 		return Invalid("An active instance refresh with a desired configuration exists. The group's launch settings " +
 			"and placement cannot be updated while the instance refresh is active.")
 	}
-	if err := s.place(e, u.Zones, u.Subnets); err != nil {
+	if err := s.setSubnets(e, u.Zones, u.Subnets); err != nil {
 		return err
 	}
 	e.PlacementGroup = *cmp.Or(u.PlacementGroup, &e.PlacementGroup)
@@ -244,8 +244,8 @@ func (s *Service) applyLaunch(ctx context.Context, e *edit, caller ec2policy.Cal
 // maxSubnets limits the subnets of a group, each of which gets a dry run.
 const maxSubnets = 50
 
-// place sets a group's subnets or Availability Zones.
-func (s *Service) place(e *edit, zones, subnets []string) error {
+// setSubnets sets a group's subnets or Availability Zones.
+func (s *Service) setSubnets(e *edit, zones, subnets []string) error {
 	nets, err := s.cfg.Records.Network().Account(e.Account)
 	if err != nil {
 		return err

@@ -101,7 +101,7 @@ func (k *checker) reconcile(ctx context.Context, key string) (controller.Result,
 	}
 	o, err := k.observe(ctx, account, c)
 	if err = cmp.Or(err, ctx.Err()); err == nil {
-		err = k.note(ctx, account, c, o)
+		err = k.recordOutcome(ctx, account, c, o)
 	}
 	return controller.Result{AgainAfter: max(interval-time.Since(began), time.Second)}, err
 }
@@ -117,7 +117,7 @@ func (k *checker) probe(ctx context.Context, key string) (controller.Result, err
 	if err := ctx.Err(); err != nil {
 		return controller.Result{}, err
 	}
-	return controller.Result{}, k.note(ctx, account, c, o)
+	return controller.Result{}, k.recordOutcome(ctx, account, c, o)
 }
 
 // observe evaluates an alarm-based or calculated check. For disabled and endpoint checks, the outcome is unknown.
@@ -152,8 +152,8 @@ func (k *checker) observe(ctx context.Context, account string, c *Check) (outcom
 	}, err
 }
 
-// after returns status s updated with outcome o. Failing flips after Threshold consecutive contrary outcomes.
-func (c *Check) after(s Status, o outcome) Status {
+// nextStatus returns status s updated with outcome o. Failing flips after Threshold consecutive contrary outcomes.
+func (c *Check) nextStatus(s Status, o outcome) Status {
 	if o.unknown {
 		return s
 	}
@@ -167,15 +167,15 @@ func (c *Check) after(s Status, o outcome) Status {
 	return s
 }
 
-// note stores an outcome, unless the check has changed meanwhile, and records the metrics.
-func (k *checker) note(ctx context.Context, account string, c *Check, o outcome) error {
+// recordOutcome stores an outcome, unless the check has changed meanwhile, and records the metrics.
+func (k *checker) recordOutcome(ctx context.Context, account string, c *Check, o outcome) error {
 	var next *Status
 	err := k.Tables.Update(ctx, account, func(tx table.Tx) error {
 		if now, err := Checks.Load(tx, c.ID); now == nil || now.Version != c.Version {
 			return err
 		}
 		old, err := Statuses.Load(tx, c.ID)
-		if next = new(c.after(opt.Value(old), o)); err != nil || *next == opt.Value(old) {
+		if next = new(c.nextStatus(opt.Value(old), o)); err != nil || *next == opt.Value(old) {
 			return err
 		}
 		next.Since = time.Now()

@@ -20,7 +20,7 @@ const (
 	// maxOrders is how many copies one call may ask for.
 	maxOrders = 32
 	// A series (the backups of one schedule and target) counts as lagging once this many of its backups have no copy.
-	behindFrom = 3
+	lagThreshold = 3
 )
 
 // copyRequest asks the paired region to copy snapshots or images. It is repeated until the copies are complete.
@@ -50,9 +50,9 @@ type outcome struct {
 
 var copyCall = region.Endpoint[copyRequest, []outcome]{Name: "lifecycle-copy"}
 
-// copied returns the parts of a backup that each need a copy order: its snapshots, or only its image, because copying
-// an image also copies its snapshots.
-func (b *backup) copied() []*part {
+// partsToCopy returns the parts of a backup that each need a copy order: its snapshots, or only its image, because
+// copying an image also copies its snapshots.
+func (b *backup) partsToCopy() []*part {
 	if b.parts[0].image {
 		return b.parts[:1]
 	}
@@ -65,7 +65,7 @@ func (r *pass) nextCopies() (next map[series]*backup, backlog int, behind bool) 
 	next, counts := map[series]*backup{}, map[series]int{}
 	for _, b := range r.backups {
 		has := func(state string) bool {
-			return slices.ContainsFunc(b.copied(), func(p *part) bool { return p.tag(copyTag) == state })
+			return slices.ContainsFunc(b.partsToCopy(), func(p *part) bool { return p.tag(copyTag) == state })
 		}
 		if s := r.policy.schedule(b.schedule); s == nil || s.Copy == nil || !b.complete() ||
 			!has(copyWaiting) && !has(copyStarted) {
@@ -75,7 +75,7 @@ func (r *pass) nextCopies() (next map[series]*backup, backlog int, behind bool) 
 		if next[b.series] == nil || has(copyStarted) {
 			next[b.series] = b
 		}
-		backlog, behind = backlog+1, behind || counts[b.series] >= behindFrom
+		backlog, behind = backlog+1, behind || counts[b.series] >= lagThreshold
 	}
 	return next, backlog, behind
 }
@@ -96,31 +96,31 @@ func (r *pass) sendCopies(ctx context.Context) {
 		if err == nil && len(*outcomes) != len(some) {
 			err = errs.New(errs.Internal, "", "The paired region has sent an invalid response.")
 		}
-		r.problems.note(subject, err)
+		r.problems.record(subject, err)
 		if err != nil {
 			return
 		}
 		for n, o := range some {
-			r.problems.note("copy of "+o.Original, r.recordOutcome(ctx, o.part, (*outcomes)[n]))
+			r.problems.record("copy of "+o.Original, r.recordOutcome(ctx, o.part, (*outcomes)[n]))
 		}
 	}
 	if behind && r.problems.count == 0 {
-		r.problems.note(subject, errs.New(errs.Internal, "", "The copies are behind the schedule."))
+		r.problems.record(subject, errs.New(errs.Internal, "", "The copies are behind the schedule."))
 	}
 }
 
 func (r *pass) ordersFor(b *backup) (all []order) {
 	s := r.policy.schedule(b.schedule)
-	for _, p := range b.copied() {
+	for _, p := range b.partsToCopy() {
 		if state := p.tag(copyTag); state != copyWaiting && state != copyStarted {
 			continue
 		}
 		o := order{Original: p.id, Volume: p.volume, Rule: *s.Copy, part: p,
 			Label: label{Policy: r.policy.ID, Schedule: b.schedule, Target: b.target, Run: b.run}}
-		o.Label.Time, _ = time.Parse(instant, p.tag(timeTag))
+		o.Label.Time, _ = time.Parse(timeTagLayout, p.tag(timeTag))
 		o.Label.Snapshots, _ = strconv.Atoi(p.tag(partsTag))
 		if s.Copy.CopyTags {
-			o.Tags = ownersTags(p.tags)
+			o.Tags = userTags(p.tags)
 		}
 		all = append(all, o)
 	}

@@ -211,9 +211,9 @@ func (p *Plan) instanceTarget(v kv.View, i *records.Instance) (*target, error) {
 	return t, nil
 }
 
-// ownersTags merges the user tags of the lists, dropping reserved tags and those over the tag limit. The first tag with
+// userTags merges the user tags of the lists, dropping reserved tags and those over the tag limit. The first tag with
 // a key wins.
-func ownersTags(lists ...[]tags.Tag) (all []tags.Tag) {
+func userTags(lists ...[]tags.Tag) (all []tags.Tag) {
 	for _, t := range slices.Concat(lists...) {
 		taken := slices.ContainsFunc(all, func(other tags.Tag) bool { return other.Key == t.Key })
 		if !taken && t.Key != managedTag && !strings.HasPrefix(t.Key, "aws:") && len(all) < tags.MaxTags-1 {

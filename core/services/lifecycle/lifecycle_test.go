@@ -100,7 +100,7 @@ func TestRetentionKeepsWhatCanBeRestored(t *testing.T) {
 		if got := runsOf(p.expired(history(c.states, s.Age), nil, kv.TrustedTime(monday))); got != c.want {
 			t.Errorf("%+v: the runs %s are deleted", c, got)
 		}
-		if got := p.expired(history(c.states, s.Age), nil, kv.Time{Doubt: errors.New("jump")}); got != nil {
+		if got := p.expired(history(c.states, s.Age), nil, kv.Time{Untrusted: errors.New("jump")}); got != nil {
 			t.Errorf("%+v: a clock in doubt deletes the runs %s", c, runsOf(got))
 		}
 	}

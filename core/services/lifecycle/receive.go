@@ -74,7 +74,7 @@ func (s *Service) receive(
 	}
 	outcomes := make([]outcome, len(in.Orders))
 	for n := range in.Orders {
-		if outcomes[n].State, err = r.follow(ctx, &in.Orders[n]); err != nil {
+		if outcomes[n].State, err = r.advance(ctx, &in.Orders[n]); err != nil {
 			outcomes[n] = outcome{copyWaiting, explain(err), concernsOperator(err)}
 		}
 	}
@@ -91,8 +91,8 @@ func (s *Service) receive(
 	})
 }
 
-// follow advances a copy order by one step, and returns its state.
-func (r *receiver) follow(ctx context.Context, o *order) (string, error) {
+// advance advances a copy order by one step, and returns its state.
+func (r *receiver) advance(ctx context.Context, o *order) (string, error) {
 	if o.Rule.Region != r.cfg.Region {
 		return "", Invalidf("The paired region is %s, not %s.", r.cfg.Region, errs.Clip(o.Rule.Region))
 	}

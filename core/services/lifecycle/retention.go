@@ -16,7 +16,7 @@ func (b *backup) timeIsUp(now kv.Time) bool { return !b.expires.IsZero() && now.
 
 // expired returns the backups of a policy that are to be deleted. backups has the newest first.
 func (p *Policy) expired(backups []*backup, targets map[string]*target, now kv.Time) (all []*backup) {
-	if now.Doubt != nil {
+	if now.Untrusted != nil {
 		return nil
 	}
 	// Per series: complete backups kept so far, and the latest run.
@@ -48,7 +48,7 @@ func (p *Policy) expired(backups []*backup, targets map[string]*target, now kv.T
 }
 
 func (b *backup) awaitsCopy(now kv.Time) bool {
-	for _, p := range b.copied() {
+	for _, p := range b.partsToCopy() {
 		state := p.tag(copyTag)
 		if state == copyStarted || state == copyWaiting && !now.Passed(p.created.Add(copyWait)) {
 			return true
@@ -90,8 +90,8 @@ func (s *Service) reconcileExpiry(ctx context.Context, account, id string) (time
 		return 0, err
 	}
 	copies, now := e.Source != s.cfg.Region, s.cfg.Records.Time()
-	if now.Doubt != nil {
-		return controller.DoubtPause, nil
+	if now.Untrusted != nil {
+		return controller.ClockSkewRetry, nil
 	}
 	have, err := s.readInventory(ctx, account, id, e.Images, copies)
 	if err != nil {
@@ -112,8 +112,8 @@ func (s *Service) reconcileExpiry(ctx context.Context, account, id string) (time
 	a := actor{s, account, e.Role, ARN(e.Source, account, id)}
 	for _, b := range have.backups {
 		if b.timeIsUp(now) {
-			failed.note(b.parts[0].id, a.remove(ctx, b.parts))
+			failed.record(b.parts[0].id, a.remove(ctx, b.parts))
 		}
 	}
-	return longestRest, failed.operator
+	return maxInterval, failed.operator
 }

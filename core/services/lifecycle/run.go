@@ -24,9 +24,9 @@ const (
 	maxAttempts = 3
 	// rebootWindow is how long after the time of a run an instance may still be rebooted for it.
 	rebootWindow = time.Hour
-	// longestRest is the longest time between two reconciliations of a policy. Timers do not notice changes to the wall
+	// maxInterval is the longest time between two reconciliations of a policy. Timers do not notice changes to the wall
 	// clock.
-	longestRest = time.Hour
+	maxInterval = time.Hour
 )
 
 // errChanged ends a pass whose policy or status has changed meanwhile.
@@ -59,7 +59,7 @@ func (s *Service) reconcilePolicy(ctx context.Context, account, id string) (time
 	case r.problems.operator != nil:
 		return 0, fmt.Errorf("%s of account %s: %w", id, account, r.problems.operator)
 	}
-	return r.rest(), nil
+	return r.nextDelay(), nil
 }
 
 // beginPass loads a policy with its status, targets and backups. It returns nil if the policy does not exist, or is
@@ -94,7 +94,7 @@ func (r *pass) perform(ctx context.Context) error {
 	}
 	_, err := r.assumeRole(ctx)
 	r.status.NoRole = errs.KindOf(err) == errs.Denied
-	r.problems.note("ExecutionRoleArn", err)
+	r.problems.record("ExecutionRoleArn", err)
 	if err == nil {
 		if r.policy.Enabled {
 			for n := range r.policy.Schedules {
@@ -103,10 +103,10 @@ func (r *pass) perform(ctx context.Context) error {
 			r.sendCopies(ctx)
 		}
 		clock := r.cfg.Records.Time()
-		r.busy = r.busy || clock.Doubt != nil
+		r.busy = r.busy || clock.Untrusted != nil
 		for _, b := range r.policy.expired(r.backups, r.targets, clock) {
 			if r.current(ctx) {
-				r.problems.note(b.parts[0].id, r.remove(ctx, b.parts))
+				r.problems.record(b.parts[0].id, r.remove(ctx, b.parts))
 			}
 		}
 	}
@@ -117,7 +117,7 @@ func (r *pass) perform(ctx context.Context) error {
 // current reports whether the policy is still as the pass has read it. A pass may take minutes.
 func (r *pass) current(ctx context.Context) bool {
 	_, revision, err := policies.Read(r.cfg.Records.Latest(ctx), r.account, r.policy.ID)
-	r.problems.note(r.policy.ID, err)
+	r.problems.record(r.policy.ID, err)
 	return err == nil && revision == r.revision
 }
 
@@ -187,22 +187,23 @@ func (r *pass) continueRun(ctx context.Context, s *Schedule) {
 		switch made := attempts[id]; {
 		case slices.ContainsFunc(made, (*backup).pending):
 		case len(made) >= maxAttempts:
-			r.problems.note(id, errs.New(errs.Internal, "", "%s", made[0].failure()))
+			r.problems.record(id, errs.New(errs.Internal, "", "%s", made[0].failure()))
 		case tooLate:
-			r.problems.note(id, Invalidf("The last run was missed, and it is too late to reboot the instance for it."))
+			r.problems.record(id, Invalidf(
+				"The last run was missed, and it is too late to reboot the instance for it."))
 		case r.targets[id].host != "" && r.cfg.Unreachable(r.targets[id].host):
 			// The call would fail slowly, and hold up the other targets.
-			r.problems.note(id, errs.New(errs.Internal, "", "Its host is unreachable."))
+			r.problems.record(id, errs.New(errs.Internal, "", "Its host is unreachable."))
 		case r.current(ctx):
 			err := r.create(ctx, s, p.Run, r.targets[id])
-			r.problems.note(id, err)
+			r.problems.record(id, err)
 			r.busy = r.busy || err == nil
 		}
 	}
 }
 
-// instant is the format of timeTag.
-const instant = "2006-01-02T15:04:05.000Z"
+// timeTagLayout is the format of timeTag.
+const timeTagLayout = "2006-01-02T15:04:05.000Z"
 
 // label describes which backup a snapshot, an image or a copy belongs to.
 type label struct {
@@ -217,13 +218,13 @@ func (l *label) tags(kept Period, now kv.Time) []tags.Tag {
 	all := []tags.Tag{
 		{Key: managedTag, Value: "true"}, {Key: policyTag, Value: l.Policy}, {Key: scheduleTag, Value: l.Schedule},
 		{Key: targetTag, Value: l.Target}, {Key: runTag, Value: strconv.FormatInt(l.Run, 10)},
-		{Key: timeTag, Value: l.Time.UTC().Format(instant)},
+		{Key: timeTag, Value: l.Time.UTC().Format(timeTagLayout)},
 	}
 	if l.Snapshots > 0 {
 		all = append(all, tags.Tag{Key: partsTag, Value: strconv.Itoa(l.Snapshots)})
 	}
 	if kept != (Period{}) {
-		all = append(all, tags.Tag{Key: expiresTag, Value: kept.after(now.Latest).Format(instant)})
+		all = append(all, tags.Tag{Key: expiresTag, Value: kept.after(now.Latest).Format(timeTagLayout)})
 	}
 	return all
 }
@@ -245,7 +246,7 @@ func (r *pass) create(ctx context.Context, s *Schedule, run int64, t *target) er
 	}
 	ctx = snapshot.WithManagement(ctx, snapshot.Management{Tags: reserved})
 	given := slices.Clone(s.Tags)
-	variables := strings.NewReplacer(InstanceVariable, t.id, TimeVariable, l.Time.UTC().Format(instant))
+	variables := strings.NewReplacer(InstanceVariable, t.id, TimeVariable, l.Time.UTC().Format(timeTagLayout))
 	for _, v := range s.VariableTags {
 		given = append(given, tags.Tag{Key: v.Key, Value: variables.Replace(v.Value)})
 	}
@@ -257,7 +258,7 @@ func (r *pass) create(ctx context.Context, s *Schedule, run int64, t *target) er
 	switch {
 	case r.policy.Images:
 		p["InstanceId"], p["Name"], p["NoReboot"] = t.id, l.imageName(), strconv.FormatBool(!r.policy.Reboot)
-		p.tag(ownersTags(given, copied), "image", "snapshot")
+		p.tag(userTags(given, copied), "image", "snapshot")
 		return r.call(ctx, "CreateImage", p)
 	case r.policy.Instances:
 		p["InstanceSpecification.InstanceId"] = t.id
@@ -268,17 +269,18 @@ func (r *pass) create(ctx context.Context, s *Schedule, run int64, t *target) er
 		if s.CopyTags {
 			p["CopyTagsFromSource"] = "volume"
 		}
-		p.tag(ownersTags(given), "snapshot")
+		p.tag(userTags(given), "snapshot")
 		return r.call(ctx, "CreateSnapshots", p)
 	}
 	p["VolumeId"] = t.id
-	p.tag(ownersTags(given, copied), "snapshot")
+	p.tag(userTags(given, copied), "snapshot")
 	return r.call(ctx, "CreateSnapshot", p)
 }
 
-// rest returns the time until the next pass. Work that has just begun is checked more often than long-running work.
-func (r *pass) rest() time.Duration {
-	wait, age := longestRest, time.Since(r.policy.Modified).Abs()
+// nextDelay returns the time until the next pass. Work that has just begun is checked more often than long-running
+// work.
+func (r *pass) nextDelay() time.Duration {
+	wait, age := maxInterval, time.Since(r.policy.Modified).Abs()
 	for _, p := range r.status.Schedules {
 		age = min(age, time.Since(p.Began).Abs())
 		if !p.Next.IsZero() {

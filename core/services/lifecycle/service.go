@@ -168,7 +168,7 @@ func explain(err error) string {
 
 func concernsOperator(err error) bool { return errs.OfServer(err) || errs.KindOf(err) == errs.Limit }
 
-func (p *problems) note(subject string, err error) {
+func (p *problems) record(subject string, err error) {
 	if err == nil {
 		return
 	}

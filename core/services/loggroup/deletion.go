@@ -55,7 +55,7 @@ func (g *Group) SetRetention(tx table.Tx, days *int) error {
 // horizon returns the time before which the events of a group have certainly expired.
 func (s *Service) horizon(g *Group) int64 {
 	clock := kv.TimeOf(s.Tables.KV)
-	if g.Retention == 0 || clock.Doubt != nil {
+	if g.Retention == 0 || clock.Untrusted != nil {
 		return 0
 	}
 	return max(0, clock.Earliest.UnixMilli()-int64(g.Retention)*day)

@@ -31,7 +31,7 @@ func TestEventsExpireOnlyByATrustedClock(t *testing.T) {
 	events := []logstore.Event{{Position: logstore.Position{Time: now.UnixMilli()}}}
 	testutil.MustGet(s.Events.Append(ctx, g.GroupID, plain, "s", events))(t)
 	late := kv.TrustedTime(now.AddDate(0, 0, 4))
-	doubtful := kv.Time{Doubt: errors.New("jumped"), Latest: late.Latest, Steady: late.Steady}
+	doubtful := kv.Time{Untrusted: errors.New("jumped"), Latest: late.Latest, Steady: late.Steady}
 	for _, store.clock = range []kv.Time{kv.TrustedTime(now.AddDate(0, 0, 2)), doubtful, late} {
 		testutil.Must(t, s.Tables.Update(ctx, g.Account, func(tx table.Tx) error {
 			_, err := s.expire(ctx, tx, g.Name)

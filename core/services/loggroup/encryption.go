@@ -25,7 +25,7 @@ func (s *Service) useKey(ctx context.Context, g *Group, name, action string, bud
 	key, err := s.KMS.Find(ctx, g.Account, name)
 	if err == nil {
 		q := key.Request(use)
-		q.ServicesAreAnybody = true
+		q.WildcardIncludesServices = true
 		err = cmp.Or(s.IAM.Authorize(ctx, q), key.CheckSealsDataKeys(), s.KMS.CheckUse(key, use))
 	}
 	if errs.OfServer(err) || err == nil && key.Account == g.Account && key.ARN == name && !key.Managed {

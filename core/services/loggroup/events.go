@@ -82,15 +82,16 @@ func sizeOf(events []logstore.Event) (size int) {
 // Read returns a page of the events that have not expired.
 func (s *Service) Read(ctx context.Context, g *Group, q logstore.Query) (page logstore.Page, err error) {
 	q.Range = q.Intersect(logstore.Range{From: logstore.Position{Time: s.horizon(g)}, To: q.To})
-	err = inTurn(ctx, s.reads, g, func() error {
+	err = withFairQueuing(ctx, s.reads, g, func() error {
 		page, err = s.Events.Read(ctx, g.GroupID, s.cipher(ctx, g), q)
 		return err
 	})
 	return page, err
 }
 
-// inTurn runs expensive work in a concurrency slot of the log group's account. It times out before the client would.
-func inTurn(ctx context.Context, turns *controller.Turns, g *Group, work func() error) error {
+// withFairQueuing runs expensive work in a concurrency slot of the log group's account. It times out before the client
+// would.
+func withFairQueuing(ctx context.Context, turns *controller.FairSemaphore, g *Group, work func() error) error {
 	ctx, cancel := context.WithTimeout(controller.ForAccount(ctx, g.Account), 30*time.Second)
 	defer cancel()
 	return turns.Do(ctx, work)

@@ -178,7 +178,7 @@ func (s *Service) measure(ctx context.Context, tx table.Tx, g *Group, events []l
 		matchers = append(matchers, m)
 	}
 	found := points{}
-	return found, inTurn(ctx, s.matches, g, func() error {
+	return found, withFairQueuing(ctx, s.matches, g, func() error {
 		began := time.Now()
 		for _, e := range events {
 			message := &pattern.Message{Text: e.Message}
@@ -207,7 +207,7 @@ func (s *Service) publish(ctx context.Context, account string, found points) {
 	}
 	for namespace, data := range byNamespace {
 		for some := range slices.Chunk(data, 1000) {
-			s.Metrics.NoteRound("metric-filters", s.Series.Put(ctx, account, namespace, some))
+			s.Metrics.RecordRound("metric-filters", s.Series.Put(ctx, account, namespace, some))
 		}
 	}
 }

@@ -30,7 +30,7 @@ func (s *Service) DeliverFlows(ctx context.Context, f *flowlog.File, streams map
 		return err
 	}
 	who := session.Principal
-	who.Facts = iam.RequestKeys{"aws:requestedregion": {s.Region}, "aws:securetransport": {"true"}}
+	who.ContextKeys = iam.RequestKeys{"aws:requestedregion": {s.Region}, "aws:securetransport": {"true"}}
 	who.Budget = new(iam.Budget)
 	err = s.Tables.Update(ctx, f.Account, func(tx table.Tx) error {
 		g, err := Load(tx, f.Group)

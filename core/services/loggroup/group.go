@@ -98,7 +98,7 @@ type Service struct {
 	Events *logstore.Store
 
 	tally          *metric.Tally
-	reads, matches *controller.Turns
+	reads, matches *controller.FairSemaphore
 }
 
 // NewService returns a Service. Space is freed only while [Service.Run] runs.
@@ -106,7 +106,7 @@ func NewService(c Config) *Service {
 	events := logstore.New(c.Index, c.Tables.KV.Shards(), c.Tables.Quotas)
 	c.Tables.Quotas.AddMeter(logstore.Bytes, events.Used)
 	return &Service{c, events, metric.NewTally(c.Recorder, "AWS/Logs", "LogGroupName"),
-		controller.NewTurns(2, controller.SpareSlots), controller.NewTurns(2, controller.SpareSlots)}
+		controller.NewFairSemaphore(2, controller.SpareSlots), controller.NewFairSemaphore(2, controller.SpareSlots)}
 }
 
 // ARN returns the ARN of a group, without the suffix ":*".

@@ -59,7 +59,7 @@ func (p *parser) call(function string) operand {
 	case "FILL":
 		return p.fill(args[0], args[1])
 	case "IF":
-		return choose(args)
+		return evalIf(args)
 	case "METRICS":
 		return p.metrics(append(args, operand{})[0].text)
 	case "METRIC_COUNT":
@@ -255,8 +255,8 @@ func PeriodOf(queries []Query) (seconds int) {
 	return seconds
 }
 
-// choose implements IF. As in AWS, a missing value gives 0 in the second argument, and no value in the third.
-func choose(args []operand) operand {
+// evalIf implements IF. As in AWS, a missing value gives 0 in the second argument, and no value in the third.
+func evalIf(args []operand) operand {
 	if args[0].kind == scalar && args[0].number != 0 {
 		return args[1]
 	} else if args[0].kind == scalar {

@@ -18,8 +18,8 @@ const (
 	// maxSteps is how many datapoints one evaluation may read and compute in total.
 	maxSteps = 10 * MaxPoints
 	// maxSeries limits the results of an evaluation, each of which repeats a label in the response.
-	maxSeries   = 2000
-	restPerStep = 2 * time.Microsecond
+	maxSeries    = 2000
+	pausePerStep = 2 * time.Microsecond
 )
 
 // Query is a metric, or an expression of metric math that refers to other queries by ID.
@@ -69,7 +69,7 @@ func (s *Store) EvaluatePaced(
 	ctx context.Context, account string, queries []Query, start, end int64,
 ) ([]Series, error) {
 	all, steps, err := s.evaluate(ctx, account, queries, start, end)
-	if rest := time.Duration(steps) * restPerStep; rest > time.Millisecond {
+	if rest := time.Duration(steps) * pausePerStep; rest > time.Millisecond {
 		controller.Sleep(ctx, min(rest, 5*time.Second))
 	}
 	return all, err

@@ -169,7 +169,7 @@ func (r *Recorder) Run(ctx context.Context) {
 		if ctx.Err() == nil {
 			r.collect(ctx, minute)
 		}
-		if !kv.Alone(r.cfg.Store) {
+		if !kv.Standalone(r.cfg.Store) {
 			controller.Sleep(ctx, time.Until(minute.Add(time.Minute+r.phase%spread)))
 		}
 		r.flushWithin(ctx, stepTimeout)
@@ -181,7 +181,7 @@ func (r *Recorder) flushWithin(ctx context.Context, timeout time.Duration) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := errors.Join(r.FlushUsage(limited), r.Flush(limited))
-	r.cfg.Metrics.NoteRound("metric-recorder", err)
+	r.cfg.Metrics.RecordRound("metric-recorder", err)
 	if err != nil && ctx.Err() == nil {
 		r.cfg.Logger.Warn("cannot store metrics", "err", err)
 	}
@@ -214,7 +214,7 @@ func (r *Recorder) Flush(ctx context.Context) error {
 			report.Blocks, size = blocks[:n+1], size+len(blocks[n].Data)
 		}
 		if err := r.cfg.Deliver(ctx, r.cfg.Node, &report); err != nil {
-			r.putBack(listings, blocks)
+			r.requeue(listings, blocks)
 			return err
 		}
 		listings, blocks = listings[len(report.Listings):], blocks[len(report.Blocks):]
@@ -222,8 +222,8 @@ func (r *Recorder) Flush(ctx context.Context) error {
 	return nil
 }
 
-// putBack requeues undelivered data, and drops the oldest blocks beyond maxWaitingBytes.
-func (r *Recorder) putBack(listings []Listing, blocks []Block) {
+// requeue requeues undelivered data, and drops the oldest blocks beyond maxWaitingBytes.
+func (r *Recorder) requeue(listings []Listing, blocks []Block) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range listings {

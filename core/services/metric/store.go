@@ -29,14 +29,14 @@ type Config struct {
 type Store struct {
 	cfg Config
 	// contended queues this node's retries after a conflict, fairly between accounts. It is indexed by shard.
-	contended []*controller.Turns
+	contended []*controller.FairSemaphore
 }
 
 // NewStore returns a Store. It reads nothing and starts no work.
 func NewStore(cfg Config) *Store {
 	s := &Store{cfg: cfg}
 	for range cfg.Shards {
-		s.contended = append(s.contended, controller.NewTurns(1, controller.SpareSlots))
+		s.contended = append(s.contended, controller.NewFairSemaphore(1, controller.SpareSlots))
 	}
 	cfg.Quotas.AddMeter(quota.MetricSeries, s.meter(counterKey))
 	cfg.Quotas.AddMeter(quota.MetricBytes, s.meter(bytesKey))

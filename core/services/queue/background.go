@@ -38,7 +38,7 @@ func (s *Service) Run(ctx context.Context) {
 		Sources:     []controller.Source[string]{controller.Rows(s.Tables.KV, moves.Prefix)},
 	})
 	defer s.Recorder.Collect(func(ctx context.Context, minute time.Time) {
-		s.Metrics.NoteRound("queue-metrics", s.survey(ctx, minute, sweeper.Add))
+		s.Metrics.RecordRound("queue-metrics", s.survey(ctx, minute, sweeper.Add))
 	})()
 	defer sweeper.Start(ctx)()
 	kv.Coordinate(ctx, s.Tables.KV, mover.Run)

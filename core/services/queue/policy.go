@@ -54,7 +54,7 @@ func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, er
 func (p Policy) Permission(
 	action, resource string, have map[string]string, given tags.Conditions,
 ) (r iam.Request, err error) {
-	r = iam.Request{Action: action, Resource: resource, Named: p.Named, Context: given, ServicesAreAnybody: true}
+	r = iam.Request{Action: action, Resource: resource, Named: p.Named, Context: given, WildcardIncludesServices: true}
 	r.ResourceAccount, _ = iam.SplitARN(resource)
 	if len(have) > 0 {
 		r.Context = maps.Collect(maps.All(given))
@@ -75,7 +75,7 @@ func ServicePrincipal(account, source string) iam.Principal {
 	if a.Account != "" { // so the default policy of a topic admits alarms, but not buckets, as in AWS
 		facts["aws:sourceowner"] = []string{account}
 	}
-	return iam.Principal{Service: name, UserID: name, Facts: facts, Budget: new(iam.Budget)}
+	return iam.Principal{Service: name, UserID: name, ContextKeys: facts, Budget: new(iam.Budget)}
 }
 
 type object = map[string]any

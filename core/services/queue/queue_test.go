@@ -14,7 +14,7 @@ import (
 
 func TestQueueIsPurgedOnAFullDisk(t *testing.T) {
 	const account = "111111111111"
-	tight := localtest.NewTight(t, localtest.Open(t, vfs.NewMem()))
+	tight := localtest.NewLowSpace(t, localtest.Open(t, vfs.NewMem()))
 	tables := table.Store{KV: tight}
 	q := &Queue{Ref: Ref{Account: account, Name: "q"}, Spool: spool.NewID(spool.Queues, account)}
 	testutil.Must(t, tables.Update(t.Context(), account, func(tx table.Tx) error { return queues.Put(tx, q.Name, q) }))

@@ -238,7 +238,7 @@ func (s *Service) Execute(ctx context.Context, known *Stack, cs *ChangeSet, op O
 	return s.change(ctx, known, func(tx table.Tx, st *Stack) error {
 		const refusal = "ChangeSet [%s] cannot be executed in its current %s of [%s]"
 		switch status := cs.ExecutionStatus(st); {
-		case st.Repeats(&op) && st.Operation.ChangeSet == cs.ARN:
+		case st.IsRetry(&op) && st.Operation.ChangeSet == cs.ARN:
 			return nil
 		case cs.Failure != "":
 			return errs.New(errs.Invalid, "InvalidChangeSetStatus", refusal, cs.ARN, "status", "FAILED")

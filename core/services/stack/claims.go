@@ -64,7 +64,7 @@ func (r *run) acquireClaims(ctx context.Context, t *task, q *Request) error {
 		return err
 	}
 	if q.ID == "" && len(held) == 0 {
-		t.unmade = true
+		t.nothingCreated = true
 	}
 	switch {
 	case t.deleting():

@@ -123,8 +123,8 @@ type run struct {
 	templateMemory int          // estimated bytes of eval and graph
 	secretBytes    atomic.Int64 // total size of the resolved secrets of all tasks
 
-	who     iam.Principal // the principal that this round acts as
-	noActor error
+	who      iam.Principal // the principal that this round acts as
+	actorErr error
 
 	attributeBytes               int // attribute bytes that the steps have added
 	began, completed, alarmsRead time.Time
@@ -192,8 +192,8 @@ func (r *run) round(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	fenced := controlstore.WithCondition(ctx, working.Key(st.Account, st.ID), owner)
-	if r.who, r.noActor = r.Actor(ctx, st, st.Role, st.Operation.Author); transient(r.noActor) {
-		return 0, r.noActor
+	if r.who, r.actorErr = r.Actor(ctx, st, st.Role, st.Operation.Author); transient(r.actorErr) {
+		return 0, r.actorErr
 	}
 	if err := r.notify(fenced); err != nil {
 		return 0, err

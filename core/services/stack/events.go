@@ -92,7 +92,7 @@ func (r *run) notify(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if e == nil || r.noActor != nil {
+		if e == nil || r.actorErr != nil {
 			continue
 		}
 		message := fmt.Sprintf("StackId='%s'\nTimestamp='%s'\nEventId='%s'\nLogicalResourceId='%s'\nNamespace='%s'\n"+

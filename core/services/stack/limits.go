@@ -15,7 +15,7 @@ const (
 	// Updates that fail without a rollback pile up former states. These must still fit in a row and in a commit.
 	maxStoredResource, maxStoredStack = 3 << 20, 8 << 20
 
-	tooMuchHistory = "The current and previous properties of the resources are too large. Roll the stack back first."
+	msgResourcesTooLarge = "The current and previous properties of the resources are too large. Roll the stack back first."
 )
 
 // watchQuota fails the operation once the account's records exceed their quota. The controller's own commits are not

@@ -29,10 +29,10 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 	case r.removing():
 		r.planRemoval(t)
 		return nil
-	case r.noActor != nil:
-		return r.noActor
+	case r.actorErr != nil:
+		return r.actorErr
 	case !st.advancing():
-		return r.planReturn(ctx, t)
+		return r.planRollback(ctx, t)
 	case r.graph.specs[t.LogicalID] == nil: // the cleanup will delete it
 		err := st.permit("Update:Delete", t.Resource)
 		t.Done = err == nil
@@ -46,7 +46,7 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 		return err
 	}
 	if template.Size(t.Resource)+template.Size(spec) > maxStoredResource {
-		return template.Invalid(tooMuchHistory)
+		return template.Invalid(msgResourcesTooLarge)
 	}
 	if err := t.checkSecureStrings(spec); err != nil {
 		return err
@@ -77,8 +77,8 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 	return r.planTowards(ctx, t, spec)
 }
 
-// planReturn plans the rollback to the state before an update. The cleanup deletes what the update has added.
-func (r *run) planReturn(ctx context.Context, t *task) error {
+// planRollback plans the rollback to the state before an update. The cleanup deletes what the update has added.
+func (r *run) planRollback(ctx context.Context, t *task) error {
 	if t.Former == nil {
 		t.Done = true
 		return nil
@@ -110,8 +110,8 @@ func (t *task) restore() {
 	}
 }
 
-// remember saves the state that a rollback restores.
-func (r *run) remember(t *task) {
+// saveForRollback saves the state that a rollback restores.
+func (r *run) saveForRollback(t *task) {
 	if t.Former == nil && t.Current != nil && !r.added(t) {
 		t.Former, t.dirty = new(*t.Current), true
 	}
@@ -143,12 +143,12 @@ func (r *run) planTowards(ctx context.Context, t *task, spec *Spec) error {
 		if err := r.stack.permit("Update:Modify", t.Resource); err != nil && d.physical() {
 			return err
 		}
-		r.remember(t)
+		r.saveForRollback(t)
 		p.Spec, p.Previous = *spec, cmp.Or(p.Previous, new(p.Spec))
 		r.beginStep(t, stepUpdate, true, "")
 	default:
 		if template.Text(&p.Spec) != template.Text(spec) {
-			r.remember(t)
+			r.saveForRollback(t)
 			p.Spec, t.dirty = *spec, true
 		}
 		t.Done = true
@@ -192,7 +192,7 @@ func (r *run) planReplacement(ctx context.Context, t *task, spec *Spec) error {
 	if err := r.stack.permit("Update:Replace", t.Resource); err != nil {
 		return err
 	}
-	r.remember(t)
+	r.saveForRollback(t)
 	if t.kind.DeleteFirst && (spec.UpdateReplacePolicy != policyRetain || !r.stack.advancing()) {
 		r.beginStep(t, stepDelete, false, "")
 		return nil
@@ -226,7 +226,7 @@ func (r *run) planCreation(ctx context.Context, t *task, spec *Spec) error {
 		t.Current.Disposal, t.Obsolete = spec.UpdateReplacePolicy, append(t.Obsolete, t.Current)
 		reason = "Requested update requires the creation of a new physical resource; hence creating one."
 	}
-	t.Current, t.unmade = p, true
+	t.Current, t.nothingCreated = p, true
 	r.beginStep(t, stepCreate, true, reason)
 	return nil
 }
@@ -251,7 +251,7 @@ func (r *run) planRemoval(t *task) {
 		if len(t.Obsolete) > 0 {
 			t.Step = stepDiscard
 		}
-		if r.disposal(t) != policyRetain {
+		if r.deletionPolicy(t) != policyRetain {
 			r.beginStep(t, t.Step, false, "")
 			return
 		}
@@ -267,9 +267,9 @@ func (r *run) planRemoval(t *task) {
 	t.Former, t.dirty = nil, t.dirty || t.dropped || t.Former != nil
 }
 
-// disposal returns the effective deletion policy for the physical resource that t is deleting: Delete, Retain or
+// deletionPolicy returns the effective deletion policy for the physical resource that t is deleting: Delete, Retain or
 // Snapshot.
-func (r *run) disposal(t *task) string {
+func (r *run) deletionPolicy(t *task) string {
 	st, p := r.stack, t.Subject()
 	if !r.removing() {
 		return policyDelete

@@ -57,8 +57,8 @@ func claimName(tx table.Tx, st *Stack) error {
 	return names.Put(tx, st.Name, &st.ID)
 }
 
-// Repeats reports whether op is a client's second attempt at the stack's last operation.
-func (st *Stack) Repeats(op *Operation) bool {
+// IsRetry reports whether op is a client's second attempt at the stack's last operation.
+func (st *Stack) IsRetry(op *Operation) bool {
 	return op.Token != "" && op.Token == st.Operation.Token && op.Action == st.Operation.Action
 }
 
@@ -199,7 +199,7 @@ func (s *Service) checkSkipped(tx table.Tx, st *Stack, skipped []string, status 
 // RollBack begins or continues a rollback, if the stack has one of the given statuses.
 func (s *Service) RollBack(ctx context.Context, known *Stack, op Operation, from ...string) error {
 	return s.change(ctx, known, func(tx table.Tx, st *Stack) error {
-		if st.Repeats(&op) {
+		if st.IsRetry(&op) {
 			return nil
 		}
 		if !st.is(from...) {

@@ -24,7 +24,7 @@ type task struct {
 	after []*task // must be done first
 
 	dirty, dropped bool      // the row must be written, or deleted
-	unmade         bool      // Create is known to have created nothing
+	nothingCreated bool      // Create is known to have created nothing
 	retrying       bool      // planning has failed with an internal error
 	began, due     time.Time // start time and due time of the step
 	faults         int       // consecutive internal errors
@@ -52,7 +52,7 @@ func (r *run) loadTasks(ctx context.Context) error {
 		}
 	}
 	if st.advancing() && template.Size(all) > maxStoredStack {
-		r.failure = tooMuchHistory
+		r.failure = msgResourcesTooLarge
 	}
 	r.tasks = map[string]*task{}
 	for _, name := range template.Names(all) {
@@ -176,7 +176,7 @@ func (r *run) advance(ctx context.Context) (transition, error) {
 	if r.stack.advancing() {
 		return r.endAdvance()
 	}
-	return r.endRetreat, nil
+	return r.finishTeardown, nil
 }
 
 // watchTriggers fails the operation after its timeout, or if one of its alarms goes off.
@@ -251,7 +251,7 @@ func (r *run) endAdvance() (_ transition, err error) {
 		if st.Status == UpdateInProgress {
 			return st.setStatus(tx, UpdateCleanup, "")
 		}
-		return r.settle(tx, st, st.Version, r.version, ended(st.Status, "COMPLETE"), "")
+		return r.settle(tx, st, st.Version, r.version, terminalStatus(st.Status, "COMPLETE"), "")
 	}, nil
 }
 
@@ -262,7 +262,7 @@ func (st *Stack) failAdvance(tx table.Tx, reason string) error {
 	case st.Status == ImportInProgress:
 		return st.setStatus(tx, ImportRollbackInProgress, reason)
 	case on == OnFailureDoNothing:
-		return st.setStatus(tx, ended(st.Status, "FAILED"), reason)
+		return st.setStatus(tx, terminalStatus(st.Status, "FAILED"), reason)
 	case st.Status == UpdateInProgress:
 		return st.setStatus(tx, UpdateRollbackInProgress, reason)
 	case on == OnFailureDelete && !st.Protected:
@@ -273,10 +273,10 @@ func (st *Stack) failAdvance(tx table.Tx, reason string) error {
 	return st.setStatus(tx, RollbackInProgress, sentence+"Rollback requested by user.")
 }
 
-// endRetreat is the transition at the end of a rollback, a cleanup or a deletion.
-func (r *run) endRetreat(tx table.Tx, st *Stack) error {
+// finishTeardown is the transition at the end of a rollback, a cleanup or a deletion.
+func (r *run) finishTeardown(tx table.Tx, st *Stack) error {
 	if reason := r.reason(); reason != "" {
-		return st.setStatus(tx, ended(st.Status, "FAILED"), reason)
+		return st.setStatus(tx, terminalStatus(st.Status, "FAILED"), reason)
 	}
 	left := ""
 	if st.Abandoned > 0 {
@@ -316,7 +316,7 @@ func (st *Stack) endRemoval(tx table.Tx, reason string) error {
 			return err
 		}
 	}
-	return st.setStatus(tx, ended(st.Status, "COMPLETE"), reason)
+	return st.setStatus(tx, terminalStatus(st.Status, "COMPLETE"), reason)
 }
 
 // settle completes an operation: it makes v the stable version, to which future rollbacks return, and releases unused

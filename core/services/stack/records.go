@@ -40,8 +40,10 @@ const (
 	DeleteSkipped            = "DELETE_SKIPPED" // used only for resources
 )
 
-// ended replaces the IN_PROGRESS suffix of status with ending, which is "COMPLETE" or "FAILED".
-func ended(status, ending string) string { return strings.TrimSuffix(status, "IN_PROGRESS") + ending }
+// terminalStatus replaces the IN_PROGRESS suffix of status with ending, which is "COMPLETE" or "FAILED".
+func terminalStatus(status, ending string) string {
+	return strings.TrimSuffix(status, "IN_PROGRESS") + ending
+}
 
 // Stack is the record of a stack.
 type Stack struct {

@@ -66,8 +66,8 @@ func (r *Request) AddSecret(text string) {
 const (
 	// maxSecrets is how many secrets Redact looks for. With more, it hides the whole text.
 	maxSecrets = 500
-	// recognizable is the shortest prefix of a secret that is also redacted, because messages may truncate values.
-	recognizable = 16
+	// minRedactedPrefix is the shortest prefix of a secret that is also redacted, because messages may truncate values.
+	minRedactedPrefix = 16
 )
 
 // Redact returns a text without the secrets of the request.
@@ -83,7 +83,7 @@ func (r *Request) Redact(text string) string {
 			for !hiding && n < len(secret) && i+n < len(text) && text[i+n] == secret[n] {
 				n++
 			}
-			if n >= min(len(secret), recognizable) {
+			if n >= min(len(secret), minRedactedPrefix) {
 				hiddenUntil = max(hiddenUntil, i+n)
 			}
 		}

@@ -153,7 +153,7 @@ func (s *Service) Actor(ctx context.Context, st *Stack, role string, author iam.
 	if err != nil && !transient(err) {
 		err = template.Invalid("Role %s is invalid or cannot be assumed", role)
 	}
-	session.Principal.Facts = iam.RequestKeys{"aws:requestedregion": {s.Region}, "aws:securetransport": {"true"}}
+	session.Principal.ContextKeys = iam.RequestKeys{"aws:requestedregion": {s.Region}, "aws:securetransport": {"true"}}
 	return session.Principal, err
 }
 

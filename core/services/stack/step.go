@@ -92,14 +92,14 @@ func (r *run) forget(t *task) {
 
 // fail marks a task and its current step, if any, as failed. As in AWS, a cleanup leaves behind what it cannot delete.
 func (r *run) fail(t *task, reason string) {
-	r.report(t, ended(r.progress(t), "FAILED"), reason)
+	r.report(t, terminalStatus(r.progress(t), "FAILED"), reason)
 	switch {
 	case t.deleting() && (r.stack.cleaning() || r.stack.Operation.Force):
 		r.abandoned++
 		r.forget(t)
 	case t.Step == stepCleanup:
 		r.endStep(t)
-	case t.Step == stepCreate && t.unmade:
+	case t.Step == stepCreate && t.nothingCreated:
 		r.forget(t)
 		t.Failed = true
 	default:
@@ -146,7 +146,7 @@ func (r *run) performSteps(ctx context.Context) {
 	slots := make(chan struct{}, parallelSteps)
 	for i, t := range due {
 		q := newRequest(r.who, r.stack, t.Resource, t.Subject())
-		q.Elapsed, q.Snapshot = time.Since(t.began), t.deleting() && r.disposal(t) == policySnapshot
+		q.Elapsed, q.Snapshot = time.Since(t.began), t.deleting() && r.deletionPolicy(t) == policySnapshot
 		t.addHistory(q)
 		requests[i] = q
 		slots <- struct{}{}
@@ -168,8 +168,8 @@ func (r *run) performSteps(ctx context.Context) {
 // perform executes t's step by calling the resource type's handlers. Several calls run at a time, so it changes only q
 // and t.
 func (r *run) perform(ctx context.Context, t *task, q *Request) error {
-	if r.noActor != nil {
-		return r.noActor
+	if r.actorErr != nil {
+		return r.actorErr
 	}
 	if err := r.acquireClaims(ctx, t, q); err != nil {
 		return err
@@ -178,14 +178,14 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 	case err != nil:
 		return err
 	case owner != "" && t.deleting():
-		q.Remark = "The resource with this name now belongs to stack " + owner + ", and was not deleted."
+		q.StatusReason = "The resource with this name now belongs to stack " + owner + ", and was not deleted."
 		return nil
 	case owner != "" && q.RollingBack: // the update was rejected by the next case, so there is nothing to undo
 		return nil
 	case owner != "":
 		return template.Invalid("The resource with this name now belongs to stack %s. Rename or remove it.", owner)
 	}
-	if q.ID == "" && !t.unmade {
+	if q.ID == "" && !t.nothingCreated {
 		if err := t.kind.Find.call(ctx, q); err != nil {
 			return err
 		}
@@ -209,7 +209,7 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 	}
 	if q.ID == "" {
 		err := t.kind.Create.call(ctx, q)
-		t.unmade = q.ID == "" && (errors.Is(err, ErrPending) || !transient(err))
+		t.nothingCreated = q.ID == "" && (errors.Is(err, ErrPending) || !transient(err))
 		if err != nil {
 			return err
 		}
@@ -251,11 +251,11 @@ func (r *run) record(t *task, q *Request, err error) {
 	case t.deleting() && !r.removing():
 		r.forget(t)
 	case t.deleting():
-		r.report(t, DeleteComplete, q.Redact(q.Remark))
+		r.report(t, DeleteComplete, q.Redact(q.StatusReason))
 		r.forget(t)
 	default:
 		p.Ready, p.Previous, t.Done = true, nil, t.Last
-		r.report(t, ended(status, "COMPLETE"), q.Redact(q.Remark))
+		r.report(t, terminalStatus(status, "COMPLETE"), q.Redact(q.StatusReason))
 		r.endStep(t)
 	}
 }

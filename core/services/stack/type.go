@@ -158,8 +158,8 @@ type Request struct {
 	// finishes the deletion and creates the resource again.
 	Deleting bool
 	// Notes become events. Remark becomes the reason of the event that ends the step.
-	Notes  []string
-	Remark string
+	Notes        []string
+	StatusReason string
 
 	secrets []string
 }

@@ -169,7 +169,7 @@ func (d *delivery) settleAll(ctx context.Context, messages []spool.Message) []sp
 // else how long to wait before a retry.
 func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Duration, done bool) {
 	n, err := d.render(ctx, m)
-	d.Metrics.NoteRound("topic-messages", err)
+	d.Metrics.RecordRound("topic-messages", err)
 	if err != nil { // for example, its key is disabled
 		d.recordFailure(ctx, "The message could not be decrypted or signed. Check its KMS key.", outcomeRetried)
 		return time.Minute, false
@@ -185,7 +185,7 @@ func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Durat
 	cause := d.to.explainFailure(err)
 	retry := d.policy.Retry
 	if n.Token != "" && d.to.isHTTP() { // the endpoint has not agreed to the subscriber's delivery policy
-		retry = new(retryPolicy).complete()
+		retry = new(retryPolicy).withDefaults()
 	}
 	if wait, again := retry.delay(int(m.Receives)); again && queue.IsTemporary(err) {
 		d.recordFailure(ctx, cause, outcomeRetried)

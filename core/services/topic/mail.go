@@ -85,7 +85,7 @@ func (d *delivery) sendMail(ctx context.Context, n *notification) error {
 	fmt.Fprintln(w, text)
 	_ = w.Close() // a buffer cannot fail
 	err := d.own.Mail.send(ctx, d.to.Endpoint, b.Bytes())
-	d.Metrics.NoteRound("mail", err)
+	d.Metrics.RecordRound("mail", err)
 	return err
 }
 

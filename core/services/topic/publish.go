@@ -202,9 +202,9 @@ func (s *Service) fanOut(
 	return out.Messages, nil
 }
 
-// AskToConfirm sends the token of a pending subscription to its endpoint, at most once in five minutes. ended means
+// SendConfirmation sends the token of a pending subscription to its endpoint, at most once in five minutes. ended means
 // that the unsubscribe link was just used.
-func (s *Service) AskToConfirm(ctx context.Context, t *Topic, sub *Subscription, ended bool) error {
+func (s *Service) SendConfirmation(ctx context.Context, t *Topic, sub *Subscription, ended bool) error {
 	token, _, err := s.secretsOf(sub)
 	if err != nil {
 		return err

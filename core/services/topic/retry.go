@@ -22,8 +22,8 @@ type retryPolicy struct {
 	Backoff   string `json:"backoffFunction,omitempty"`
 }
 
-// complete fills in defaults for a policy's missing fields. The policy may be nil.
-func (p *retryPolicy) complete() *retryPolicy {
+// withDefaults fills in defaults for a policy's missing fields. The policy may be nil.
+func (p *retryPolicy) withDefaults() *retryPolicy {
 	r := opt.Value(p)
 	return &retryPolicy{new(opt.Or(r.MinDelay, 20)), new(opt.Or(r.MaxDelay, 20)), new(opt.Or(r.Retries, 3)),
 		new(opt.Value(r.AtMax)), new(opt.Value(r.Immediate)), new(opt.Value(r.AtMin)), cmp.Or(r.Backoff, "linear")}
@@ -77,7 +77,7 @@ type subscriptionPolicy struct {
 }
 
 func (p *subscriptionPolicy) check(decoded bool) error {
-	r, reason := p.Retry.complete(), ""
+	r, reason := p.Retry.withDefaults(), ""
 	_, _, badType := mime.ParseMediaType(opt.Value(p.Request).ContentType)
 	switch {
 	case !decoded:
@@ -111,7 +111,7 @@ func normalizeTopicPolicy(text string) (string, error) {
 
 func (t *Topic) effectivePolicy() (p topicPolicy) {
 	queue.DecodeStrictly(t.Settings[deliveryPolicy], &p) // the text is valid or empty
-	p.HTTP.Retry = p.HTTP.Retry.complete()
+	p.HTTP.Retry = p.HTTP.Retry.withDefaults()
 	p.HTTP.Request = cmp.Or(p.HTTP.Request, &requestPolicy{"text/plain; charset=UTF-8"})
 	return p
 }
@@ -130,7 +130,7 @@ func (t *Topic) policyOf(sub *Subscription) (p subscriptionPolicy) {
 	if !defaults.Binding {
 		queue.DecodeStrictly(sub.Settings[deliveryPolicy], &p)
 	}
-	p.Retry = cmp.Or(p.Retry, defaults.Retry).complete()
+	p.Retry = cmp.Or(p.Retry, defaults.Retry).withDefaults()
 	p.Throttle, p.Request = cmp.Or(p.Throttle, defaults.Throttle), cmp.Or(p.Request, defaults.Request)
 	return p
 }

@@ -38,8 +38,8 @@ const (
 	tooManySubscriptions errs.Reason = "SubscriptionLimitExceeded"
 	// maxSubscriptions is the per-topic limit. A publish writes a copy for every subscription in one commit.
 	maxSubscriptions = 200
-	// tokenLife is how long a subscription can be confirmed.
-	tokenLife = 48 * time.Hour
+	// tokenTTL is how long a subscription can be confirmed.
+	tokenTTL = 48 * time.Hour
 
 	toQueue = "sqs"
 
@@ -167,7 +167,7 @@ func (s *Service) setEndpoint(sub *Subscription, endpoint string) error {
 }
 
 // Subscribe returns the subscription of an endpoint, which it creates unless it exists. If the result is pending,
-// call [Service.AskToConfirm] after the commit.
+// call [Service.SendConfirmation] after the commit.
 func (s *Service) Subscribe(
 	tx table.Tx, who iam.Principal, t *Topic, protocol, endpoint string, attributes map[string]string,
 ) (*Subscription, error) {
@@ -182,7 +182,7 @@ func (s *Service) Subscribe(
 	if err := s.SetSubscription(sub, attributes); err != nil {
 		return nil, inAttributes(err)
 	}
-	old, err := s.makeWay(tx, t, sub, endpoint)
+	old, err := s.pruneAndFindDuplicate(tx, t, sub, endpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -205,13 +205,15 @@ func (s *Service) Subscribe(
 	return sub, err
 }
 
-// makeWay deletes the subscriptions that were not confirmed in time. It returns the existing subscription that sub
-// would duplicate, if any, or an error if the topic is full.
-func (s *Service) makeWay(tx table.Tx, t *Topic, sub *Subscription, endpoint string) (*Subscription, error) {
+// pruneAndFindDuplicate deletes the subscriptions that were not confirmed in time. It returns the existing subscription
+// that sub would duplicate, if any, or an error if the topic is full.
+func (s *Service) pruneAndFindDuplicate(
+	tx table.Tx, t *Topic, sub *Subscription, endpoint string,
+) (*Subscription, error) {
 	all, err := t.Subscriptions(tx)
 	count := len(all)
 	for _, old := range all {
-		if old.Pending && kv.TimeOf(s.Tables.KV).Passed(old.Asked.Add(tokenLife)) {
+		if old.Pending && kv.TimeOf(s.Tables.KV).Passed(old.Asked.Add(tokenTTL)) {
 			count, err = count-1, errors.Join(err, s.Unsubscribe(tx, t, old))
 		} else if old.Protocol == sub.Protocol && old.Endpoint == sub.Endpoint && old.Owner == sub.Owner {
 			if _, whole, unread := s.secretsOf(old); whole == endpoint || unread != nil {
@@ -227,7 +229,7 @@ func (s *Service) makeWay(tx table.Tx, t *Topic, sub *Subscription, endpoint str
 
 // Confirm confirms the subscription with the given token. t may be nil.
 func (s *Service) Confirm(tx table.Tx, t *Topic, token string, authenticate bool) (*Subscription, error) {
-	id, err := uuid.Parse(token[min(tokenLength, len(token)):]) // see AskToConfirm
+	id, err := uuid.Parse(token[min(tokenLength, len(token)):]) // see SendConfirmation
 	if err != nil {
 		return nil, Invalid("Token")
 	}
@@ -236,7 +238,7 @@ func (s *Service) Confirm(tx table.Tx, t *Topic, token string, authenticate bool
 		return nil, cmp.Or(err, Invalid("Token"))
 	}
 	want, _, err := s.secretsOf(sub)
-	if subtle.ConstantTimeCompare([]byte(want), []byte(token[:tokenLength])) != 1 || time.Since(sub.Asked) > tokenLife {
+	if subtle.ConstantTimeCompare([]byte(want), []byte(token[:tokenLength])) != 1 || time.Since(sub.Asked) > tokenTTL {
 		return nil, cmp.Or(err, Invalid("Token"))
 	}
 	if !sub.Pending && (sub.Authenticated || !authenticate) {

@@ -68,7 +68,7 @@ type Config struct {
 // Service reports and exports usage and cost. It is safe for concurrent use. Its errors carry an errs.Kind.
 type Service struct {
 	Config
-	readers *controller.Turns
+	readers *controller.FairSemaphore
 
 	writing    lock.Mutex // serializes this process's writes to the ledger
 	exporting  lock.Mutex
@@ -78,7 +78,7 @@ type Service struct {
 
 // NewService returns a Service. The ledger is maintained only while some node calls Run.
 func NewService(c Config) *Service {
-	return &Service{Config: c, readers: controller.NewTurns(1, 2)}
+	return &Service{Config: c, readers: controller.NewFairSemaphore(1, 2)}
 }
 
 // Now returns the time by which usage is recorded.
@@ -131,7 +131,7 @@ func (s *Service) Update(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
 	store := s.Ledger.Store
-	if s.Recorder.FlushUsage(ctx) == nil && kv.TimeOf(store).Doubt == nil && kv.Coordinates(ctx, store) &&
+	if s.Recorder.FlushUsage(ctx) == nil && kv.TimeOf(store).Untrusted == nil && kv.Coordinates(ctx, store) &&
 		s.writing.TryLock() {
 		defer s.writing.Unlock()
 		_ = s.Ledger.Collect(ctx)
@@ -153,7 +153,7 @@ func (s *Service) Refresh(ctx context.Context) {
 
 // Rewind calls [ledger.Ledger.Rewind], if the clock is trusted.
 func (s *Service) Rewind(ctx context.Context) error {
-	if doubt := kv.TimeOf(s.Ledger.Store).Doubt; doubt != nil {
+	if doubt := kv.TimeOf(s.Ledger.Store).Untrusted; doubt != nil {
 		return errs.New(errs.Conflict, "", "the clock %v", doubt)
 	}
 	s.writing.Lock()

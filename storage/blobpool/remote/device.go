@@ -36,9 +36,9 @@ type Device struct {
 	chunks sync.Pool
 	wanted chan struct{} // signals that usage was read; nil unless the device is polled on demand
 
-	life    context.Context
-	cancel  context.CancelFunc
-	polling sync.WaitGroup
+	lifetime context.Context
+	cancel   context.CancelFunc
+	polling  sync.WaitGroup
 }
 
 var _ blobpool.Remote = (*Device)(nil)
@@ -62,7 +62,7 @@ func open(node *peer.Node, nodeID string, id blobref.DeviceID, prefix peer.Messa
 func (d *Device) start() *Device {
 	d.chunks.New = newChunk
 	d.usage.Store(new(blob.Usage))
-	d.life, d.cancel = context.WithCancel(context.Background())
+	d.lifetime, d.cancel = context.WithCancel(context.Background())
 	d.polling.Go(d.poll)
 	return d
 }
@@ -70,21 +70,21 @@ func (d *Device) start() *Device {
 // poll refreshes the cached usage until the device is closed. An on-demand device that is healthy waits for the usage
 // to be read before it polls again.
 func (d *Device) poll() {
-	for pause := time.Duration(0); peer.Sleep(d.life, pause); {
+	for pause := time.Duration(0); peer.Sleep(d.lifetime, pause); {
 		u := *d.usage.Load()
-		response, err := d.askUsage()
+		response, err := d.fetchUsage()
 		u.Failed, pause = err, usageEvery/10
 		if err == nil {
 			u, pause = decodeUsage(response), usageEvery
 		}
 		d.usage.Store(&u)
 		if d.wanted != nil && !d.node.Up(d.nodeID) {
-			d.node.AwaitUp(d.life, d.nodeID)
+			d.node.AwaitUp(d.lifetime, d.nodeID)
 		} else if d.wanted != nil && u.Failed == nil {
 			next := time.Now().Add(pause)
 			select {
 			case <-d.wanted:
-			case <-d.life.Done():
+			case <-d.lifetime.Done():
 			}
 			pause = time.Until(next)
 		} else if d.wanted != nil {
@@ -93,12 +93,12 @@ func (d *Device) poll() {
 	}
 }
 
-func (d *Device) askUsage() (*peer.Decoder, error) {
+func (d *Device) fetchUsage() (*peer.Decoder, error) {
 	request := d.request(opUsage, blobref.Ref{})
 	if d.wanted == nil {
-		return d.call(d.life, request)
+		return d.call(d.lifetime, request)
 	}
-	ctx, cancel := context.WithTimeout(d.life, diskTimeout)
+	ctx, cancel := context.WithTimeout(d.lifetime, diskTimeout)
 	defer cancel()
 	p, err := d.node.CallMultiplexed(ctx, d.nodeID, methodUsage, request)
 	if err != nil {
@@ -321,7 +321,7 @@ func (r reader) WriteRange(ctx context.Context, w io.Writer, off, n int64) (done
 }
 
 func (r reader) ReadAt(p []byte, off int64) (int, error) {
-	n, err := r.WriteRange(r.d.life, bytes.NewBuffer(p[:0]), off, max(0, min(int64(len(p)), r.ref.Size-off)))
+	n, err := r.WriteRange(r.d.lifetime, bytes.NewBuffer(p[:0]), off, max(0, min(int64(len(p)), r.ref.Size-off)))
 	if err == nil && int(n) < len(p) {
 		err = io.EOF
 	}
@@ -342,7 +342,7 @@ func (d *Device) Create(_ context.Context, ref blobref.Ref, back blobref.BackRef
 	if !w.streams {
 		w.request = slices.Grow(w.request, int(ref.Size))
 	}
-	w.ctx, w.cancel = context.WithCancel(d.life)
+	w.ctx, w.cancel = context.WithCancel(d.lifetime)
 	return w, nil
 }
 

@@ -42,8 +42,8 @@ func (s Source) overlaps(key, end []byte) bool {
 	})
 }
 
-// Follow runs a subscription whose List calls Load. A second after a failed read, the subscription restarts.
-func (t *Table) Follow(ctx context.Context, sub *kv.Subscription) {
+// Subscribe runs a subscription whose List calls Load. A second after a failed read, the subscription restarts.
+func (t *Table) Subscribe(ctx context.Context, sub *kv.Subscription) {
 	for {
 		run, stop := context.WithCancel(ctx)
 		ended := make(chan struct{})

@@ -11,15 +11,15 @@ import (
 // Clocked wraps a store so that a test can control its kv.Time.
 type Clocked struct {
 	kv.Store
-	InDoubt atomic.Bool
-	Ahead   atomic.Int64 // ahead of time.Now, in nanoseconds
+	Untrusted atomic.Bool
+	Ahead     atomic.Int64 // ahead of time.Now, in nanoseconds
 }
 
 // Time implements kv.TimeOf.
 func (c *Clocked) Time() kv.Time {
 	t := kv.TrustedTime(time.Now().Add(time.Duration(c.Ahead.Load())))
-	if c.InDoubt.Load() {
-		t.Doubt, t.Earliest = errors.New("has jumped"), time.Time{}
+	if c.Untrusted.Load() {
+		t.Untrusted, t.Earliest = errors.New("has jumped"), time.Time{}
 	}
 	return t
 }

@@ -231,7 +231,7 @@ func (r *crashRun) read(rng *rand.Rand) {
 		case 0:
 			var v kv.Value
 			v, err = r.st.Get(context.Background(), s, crashKey(w, k))
-			r.saw(w, before, v, err)
+			r.observe(w, before, v, err)
 			r.acknowledged(s, v.Revision)
 		case 1:
 			var v kv.Value
@@ -244,7 +244,7 @@ func (r *crashRun) read(rng *rand.Rand) {
 			if view, err = r.st.View(context.Background(), s); err == nil {
 				r.acknowledged(s, view.Index())
 				v, gerr := view.Get(crashKey(w, k))
-				r.saw(w, before, v, gerr)
+				r.observe(w, before, v, gerr)
 				err = view.Close()
 			}
 		case 3:
@@ -276,9 +276,9 @@ func (r *crashRun) read(rng *rand.Rand) {
 	}
 }
 
-// saw records what a writer's key reveals: the number of the commit if the key exists. If it does not, the last commit
-// was an even one, which is not before the one that was known.
-func (r *crashRun) saw(w int, before uint64, v kv.Value, err error) {
+// observe records what a writer's key reveals: the number of the commit if the key exists. If it does not, the last
+// commit was an even one, which is not before the one that was known.
+func (r *crashRun) observe(w int, before uint64, v kv.Value, err error) {
 	switch {
 	case err == nil:
 		n, serr := stamp(v.Data)

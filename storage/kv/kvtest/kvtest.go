@@ -86,7 +86,7 @@ func run(t *testing.T, template fixture) {
 		{"ScanOrder", testScanOrder},
 		{"ScanBounds", testScanBounds},
 		{"ScanSeek", testScanSeek},
-		{"ShardsApart", testShardsApart},
+		{"ShardsApart", testShardIsolation},
 		{"ViewIsSnapshot", testViewIsSnapshot},
 		{"ViewConcurrentReads", testViewConcurrentReads},
 		{"Limits", testLimits},

@@ -11,26 +11,26 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// awkward are keys that are easily sorted wrongly.
-var awkward = []string{
+// edgeCaseKeys are keys that are easily sorted wrongly.
+var edgeCaseKeys = []string{
 	"\x00", "\x00\x00", "\x00\xff", "\x01", "a", "a\x00", "a\x00\x00", "a\x00b", "a\x01", "a\xff", "a\xff\xff", "aa",
 	"b", "b/", "b/1", "b/2", "b0", "z", "\xfe", "\xff", "\xff\x00", "\xff\xff",
 }
 
-func (f *fixture) putAwkward(s kv.Shard) []string {
+func (f *fixture) putEdgeCaseKeys(s kv.Shard) []string {
 	f.Helper()
 	f.commit(s, func(b *kv.Batch) {
-		for i := len(awkward) - 1; i >= 0; i-- {
-			b.Put([]byte(awkward[i]), []byte("v"+awkward[i]))
+		for i := len(edgeCaseKeys) - 1; i >= 0; i-- {
+			b.Put([]byte(edgeCaseKeys[i]), []byte("v"+edgeCaseKeys[i]))
 		}
 	})
-	sorted := slices.Clone(awkward)
+	sorted := slices.Clone(edgeCaseKeys)
 	sort.Strings(sorted)
 	return sorted
 }
 
 func testScanOrder(t *testing.T, f *fixture) {
-	want := f.putAwkward(1)
+	want := f.putEdgeCaseKeys(1)
 	v := f.view(1)
 	for _, backward := range []bool{false, true} {
 		rows, err := scan(v, kv.ScanOptions{}, backward)
@@ -72,9 +72,9 @@ func testScanOrder(t *testing.T, f *fixture) {
 }
 
 func testScanBounds(t *testing.T, f *fixture) {
-	all := f.putAwkward(1)
+	all := f.putEdgeCaseKeys(1)
 	v := f.view(1)
-	bounds := append([]string{"", "a\x00a", "b/3", "zz", "\xff\xff\xff"}, awkward...)
+	bounds := append([]string{"", "a\x00a", "b/3", "zz", "\xff\xff\xff"}, edgeCaseKeys...)
 	for _, lower := range bounds {
 		for _, upper := range bounds {
 			o := kv.ScanOptions{Lower: []byte(lower), Upper: []byte(upper)}
@@ -111,7 +111,7 @@ func testScanBounds(t *testing.T, f *fixture) {
 }
 
 func testScanSeek(t *testing.T, f *fixture) {
-	all := f.putAwkward(1)
+	all := f.putEdgeCaseKeys(1)
 	v := f.view(1)
 	lower, upper := "a", "z"
 	it := v.Scan(kv.ScanOptions{Lower: []byte(lower), Upper: []byte(upper)})
@@ -139,7 +139,7 @@ func testScanSeek(t *testing.T, f *fixture) {
 	}
 }
 
-func testShardsApart(t *testing.T, f *fixture) {
+func testShardIsolation(t *testing.T, f *fixture) {
 	for s := range kv.Shard(Shards) {
 		f.put(s, "same", fmt.Sprint("in ", s))
 		f.put(s, "\xff\xff", "last")

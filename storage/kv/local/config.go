@@ -38,8 +38,8 @@ type Config struct {
 
 	// DerivedBytes is the memory limit of each derived.Table. A larger table spills to disk.
 	DerivedBytes int
-	// Program identifies the code that computes those tables. Empty means a checksum of the executable.
-	Program string
+	// BuildID identifies the code that computes those tables. Empty means a checksum of the executable.
+	BuildID string
 
 	CloseTimeout time.Duration // how long Close waits for running operations and open views
 

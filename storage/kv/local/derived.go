@@ -41,15 +41,15 @@ const derivedFile = "DERIVED"
 type derivedState struct {
 	on      atomic.Bool // derivedFile exists, and commits are added to the journal
 	open    sync.Map    // open tables: name -> *derivedDisk
-	program func() string
+	buildID func() string
 }
 
 func (st *pebbleStore) openDerived() {
-	st.derived.program = sync.OnceValue(func() string {
-		if st.cfg.Program != "" {
-			return st.cfg.Program
+	st.derived.buildID = sync.OnceValue(func() string {
+		if st.cfg.BuildID != "" {
+			return st.cfg.BuildID
 		}
-		return sumOfProgram()
+		return executableChecksum()
 	})
 	if _, err := st.cfg.FS.Stat(st.cfg.FS.PathJoin(st.cfg.Dir, derivedFile)); err == nil {
 		st.shards[kv.Control].tail.start(st.Index(kv.Control)) // the journal needs the events
@@ -57,8 +57,8 @@ func (st *pebbleStore) openDerived() {
 	}
 }
 
-// sumOfProgram returns a checksum of the running executable, or a random string if it cannot be read.
-func sumOfProgram() string {
+// executableChecksum returns a checksum of the running executable, or a random string if it cannot be read.
+func executableChecksum() string {
 	f, err := os.Open("/proc/self/exe")
 	if err != nil {
 		return rand.Text()
@@ -183,7 +183,7 @@ func (d *derivedDisk) Close()     { d.st.derived.open.CompareAndDelete(d.name, d
 func (d *derivedDisk) Limit() int { return d.st.cfg.DerivedBytes }
 
 func (d *derivedDisk) stamp(index kv.Index) []byte {
-	return fmt.Append(binary.BigEndian.AppendUint64(nil, uint64(index)), d.st.derived.program(), " ", d.settings)
+	return fmt.Append(binary.BigEndian.AppendUint64(nil, uint64(index)), d.st.derived.buildID(), " ", d.settings)
 }
 
 func (d *derivedDisk) Saved() kv.Index {

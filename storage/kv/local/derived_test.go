@@ -27,7 +27,7 @@ type copier struct {
 
 func newCopier(t *testing.T) *copier {
 	c := &copier{t: t, cfg: local.Default("/kv"), want: map[string]string{}}
-	c.cfg.FS, c.cfg.Shards, c.cfg.DerivedBytes, c.cfg.Program = vfs.NewCrashableMem(), 1, 500, "first"
+	c.cfg.FS, c.cfg.Shards, c.cfg.DerivedBytes, c.cfg.BuildID = vfs.NewCrashableMem(), 1, 500, "first"
 	c.cfg.WatchBytes = 10_000
 	c.open()
 	c.load()
@@ -124,7 +124,7 @@ func TestDerivedTableReadsOnlyTheChangesAfterAPowerLoss(t *testing.T) {
 
 func TestDerivedTableIsComputedAgainIfItMayBeWrong(t *testing.T) {
 	for name, change := range map[string]func(*copier){
-		"another program":                     func(c *copier) { c.cfg.Program = "second" },
+		"another program":                     func(c *copier) { c.cfg.BuildID = "second" },
 		"other settings":                      func(c *copier) { c.settings = "other" },
 		"a deletion of too many rows to name": func(c *copier) { c.deleteMany("rz") },
 		"more commits than the journal has": func(c *copier) {

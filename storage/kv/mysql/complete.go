@@ -38,10 +38,10 @@ func (s *Store) owns(owner string) bool {
 	return ok && slices.Contains([]string{format, "format 5", "format 4", "format 3", "format 2"}, found)
 }
 
-var errFormerFormat = fmt.Errorf("%w: its older format is converted once all shards are there", ErrEmpty)
+var errOldFormat = fmt.Errorf("%w: its older format is converted once all shards are there", ErrEmpty)
 
-// keysOf parses the key count from a head row's value.
-func keysOf(head []byte) int64 {
+// keyCount parses the key count from a head row's value.
+func keyCount(head []byte) int64 {
 	_, rest, _ := strings.Cut(string(head), keysMark)
 	number, _, _ := strings.Cut(rest, ",")
 	n, _ := strconv.ParseInt(number, 10, 64)
@@ -75,7 +75,7 @@ func (sh *shard) compareKeys(ctx context.Context, conn *sql.Conn, expected int64
 		if err != nil {
 			return err
 		}
-		if want := keysOf(head); rows < want {
+		if want := keyCount(head); rows < want {
 			verdict = sh.lacksRows(fmt.Sprintf("has %d of %d keys", rows, want))
 		}
 	}
@@ -91,7 +91,7 @@ func (s *Store) checkShards(ctx context.Context, heads []kv.Value) (partial erro
 		return err
 	}
 	for i, budget := 0, int64(maxCounted); i < len(heads); i++ {
-		sh, keys := &s.shards[i], keysOf(heads[i].Data)
+		sh, keys := &s.shards[i], keyCount(heads[i].Data)
 		switch verdict := sh.counted.Load(); {
 		case tails[i].Revision == 0:
 			sh.counted.Store(nil)
@@ -124,7 +124,7 @@ func (s *Store) recount(ctx context.Context, all bool) error {
 	}
 	var due []*shard
 	for i, head := range heads {
-		if err := s.shards[i].checkHead(head, 0); errors.Is(err, errFormerFormat) || err == nil && all {
+		if err := s.shards[i].checkHead(head, 0); errors.Is(err, errOldFormat) || err == nil && all {
 			due = append(due, &s.shards[i])
 		} else if err != nil {
 			return err

@@ -95,7 +95,7 @@ func (sh *shard) checkHead(head kv.Value, floor kv.Index) error {
 	case head.Data == nil:
 		return fmt.Errorf("%w: shard %d has no head row", ErrEmpty, sh.number)
 	case owner == strings.TrimSuffix(sh.store.identity, format)+formerFormat:
-		return errFormerFormat
+		return errOldFormat
 	case !sh.store.owns(owner):
 		return fmt.Errorf("%w: found %.200q, expected %q", ErrForeign, owner, sh.store.identity)
 	case head.Revision < floor:
@@ -112,7 +112,7 @@ func (sh *shard) checkHead(head kv.Value, floor kv.Index) error {
 // notices when an incomplete shard has become complete.
 func (s *Store) Health(ctx context.Context) error {
 	heads, err := s.checkedHeads(ctx)
-	if errors.Is(err, errFormerFormat) {
+	if errors.Is(err, errOldFormat) {
 		if err = s.recount(ctx, false); err == nil {
 			heads, err = s.checkedHeads(ctx)
 		}
@@ -145,7 +145,7 @@ func (s *Store) Health(ctx context.Context) error {
 
 // withConn calls f once, with the store's timeout and a connection that has no transaction.
 func (s *Store) withConn(ctx context.Context, f func(context.Context, *sql.Conn) error) error {
-	return s.limited(ctx, func(ctx context.Context) (err error) {
+	return s.withTimeout(ctx, func(ctx context.Context) (err error) {
 		connected := false
 		for range s.endpoints {
 			err = s.attempt(ctx, func(ctx context.Context, e endpoint) error {

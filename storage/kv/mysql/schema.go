@@ -58,7 +58,7 @@ func (s *Store) createHeads(ctx context.Context, count int) error {
 	var args []any
 	for i, head := range heads {
 		switch err := s.shards[i].checkHead(head, 0); {
-		case errors.Is(err, errFormerFormat): // Health converts it
+		case errors.Is(err, errOldFormat): // Health converts it
 		case errors.Is(err, ErrForeign):
 			return err
 		case err != nil && used:

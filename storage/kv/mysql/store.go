@@ -142,8 +142,8 @@ func (s *Store) shard(ctx context.Context, n kv.Shard) (*shard, error) {
 	return &s.shards[n], s.interrupted(ctx)
 }
 
-// limited calls f with the store's timeout, and classifies the error.
-func (s *Store) limited(ctx context.Context, f func(context.Context) error) error {
+// withTimeout calls f with the store's timeout, and classifies the error.
+func (s *Store) withTimeout(ctx context.Context, f func(context.Context) error) error {
 	limit, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	err := classify(f(limit))
@@ -156,7 +156,7 @@ func (s *Store) limited(ctx context.Context, f func(context.Context) error) erro
 // retry repeats try after transient errors, so that callers do not notice a short failover. Once the shard has been
 // failing for longer than the timeout, each call makes a single attempt, so that requests do not pile up.
 func (sh *shard) retry(ctx context.Context, try func(context.Context, endpoint) error) error {
-	return sh.store.limited(ctx, func(limit context.Context) error {
+	return sh.store.withTimeout(ctx, func(limit context.Context) error {
 		var previous error
 		for pause := 5 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
 			start := time.Now()

@@ -191,7 +191,7 @@ func (tx *transaction) read(ctx context.Context, keys ...string) (map[string]kv.
 }
 
 func (tx *transaction) setHead(head kv.Value) {
-	tx.head, tx.keys = head.Revision, keysOf(head.Data)
+	tx.head, tx.keys = head.Revision, keyCount(head.Data)
 	_, tx.leaseEnd = parseHead(head.Data)
 }
 

@@ -58,7 +58,7 @@ func (v *view) use(f func(context.Context) error) error {
 		return kv.ErrClosed
 	}
 	if v.err == nil {
-		if v.err = v.tx.store.limited(v.tx.store.ctx, f); v.err != nil {
+		if v.err = v.tx.store.withTimeout(v.tx.store.ctx, f); v.err != nil {
 			discard(v.tx.conn)
 		}
 	}
@@ -93,7 +93,7 @@ func (v *view) Close() error {
 		v.closed = true
 		s.views.Add(-1)
 		if v.err == nil {
-			v.err = s.limited(s.ctx, v.tx.commit)
+			v.err = s.withTimeout(s.ctx, v.tx.commit)
 		}
 	}
 	return v.err

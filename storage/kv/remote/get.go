@@ -30,16 +30,16 @@ type getQueue struct {
 
 type get struct {
 	key      []byte
-	response chan gotten // capacity 1
+	response chan getResult // capacity 1
 }
 
-type gotten struct {
+type getResult struct {
 	kv.Value
 	err error
 }
 
 func (q *getQueue) add(key []byte) *get {
-	g := &get{key, make(chan gotten, 1)}
+	g := &get{key, make(chan getResult, 1)}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting[g] = true
@@ -106,7 +106,7 @@ func (st *Store) callFor(ctx context.Context, s kv.Shard, own *get, done func())
 	q := st.gets[s]
 	q.remove(own)
 	m, others := q.take(request(opGet, s).Bytes(own.key))
-	var got gotten
+	var got getResult
 	err := st.retry(ctx, s, func(ctx context.Context, server string) error {
 		response, err := st.call(ctx, server, m)
 		if err != nil {
@@ -117,7 +117,7 @@ func (st *Store) callFor(ctx context.Context, s kv.Shard, own *get, done func())
 		// the response may end before the last key
 		for ; len(others) > 0 && len(d.Rest) > 0; others = others[1:] {
 			if v, err := decodeValue(d, decodeStatus(d)); err == nil || errors.Is(err, kv.ErrNotFound) {
-				others[0].response <- gotten{v, err}
+				others[0].response <- getResult{v, err}
 			}
 		}
 		return got.err
@@ -131,7 +131,7 @@ func (sv *server) get(ctx context.Context, c *peer.Conn, s kv.Shard, d *peer.Dec
 	defer cancel()
 	for left := maxShared; ; left-- {
 		v, err := sv.authorizedGet(ctx, c, s, d.Bytes())
-		response = append(response, encodeValue(v, unable(err))...)
+		response = append(response, encodeValue(v, markRetryable(err))...)
 		if left == 0 || len(d.Rest) == 0 || len(response) >= pageLen || err != nil && !errors.Is(err, kv.ErrNotFound) {
 			return response
 		}

@@ -28,7 +28,7 @@ func TestConcurrentGetsShareCalls(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			var messages atomic.Int64
-			c.net.Cut(func(from, _ string) bool {
+			c.net.Partition(func(from, _ string) bool {
 				if from == "client" {
 					messages.Add(1)
 				}

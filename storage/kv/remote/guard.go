@@ -36,7 +36,7 @@ func (sv *server) authorizeBatch(ctx context.Context, c *peer.Conn, s kv.Shard, 
 	case sv.Guard == nil:
 		return nil
 	}
-	return unable(sv.Guard.Commit(ctx, c.NodeID(), s, b))
+	return markRetryable(sv.Guard.Commit(ctx, c.NodeID(), s, b))
 }
 
 // refusal returns the response to opCommit for an error of authorizeBatch.

@@ -170,7 +170,7 @@ func (j *joiner) commitGroup(group []*member) {
 	}
 	result, err := j.commit(join(group), reserve)
 	common := err == nil || len(group) == 1 || errors.Is(err, kv.ErrUnknownOutcome) ||
-		errors.Is(unable(err), errTryAnother)
+		errors.Is(markRetryable(err), errTryAnother)
 	var single sync.WaitGroup
 	for _, m := range group {
 		if common {

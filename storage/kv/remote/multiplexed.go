@@ -47,7 +47,7 @@ func (sv *server) openView(ctx context.Context, c *peer.Conn, s kv.Shard) (peer.
 	defer cancel()
 	v, err := sv.store.View(opening, s)
 	if err != nil {
-		return nil, unable(err)
+		return nil, markRetryable(err)
 	}
 	all, node, id, held := &sv.views, c.NodeID(), rand.Uint64(), &heldView{view: sv.authorizedView(ctx, c, s, v)}
 	all.mu.Lock()

@@ -74,7 +74,7 @@ func (c *cluster) serve(fsys vfs.FS, id string, ids []string, cfg replicated.Con
 		c.closers = append(c.closers, (*to).Close)
 	}
 	if id == ids[0] && cfg.Log.Index(0) == 0 {
-		if err := replicated.Found(context.Background(), cfg.State, cfg.Log, id); err != nil {
+		if err := replicated.Bootstrap(context.Background(), cfg.State, cfg.Log, id); err != nil {
 			return err
 		}
 	}
@@ -153,7 +153,7 @@ func inThree(t *testing.T, f func(*testing.T, *cluster)) {
 		c := testutil.MustGet(open(vfs.NewMem(), replicated.Default(), "a", "b", "c"))(t)
 		time.Sleep(20 * time.Second)
 		defer func() {
-			c.net.Cut(nil)
+			c.net.Partition(nil)
 			testutil.Must(t, c.Close())
 			time.Sleep(time.Minute) // for the goroutines of the Raft library
 		}()
@@ -234,7 +234,7 @@ func TestClientLeavesAServerWithoutAMajority(t *testing.T) {
 			defer w.Close()
 		}
 		w := testutil.MustGet(c.Watch(t.Context(), kv.Control, put(t, c, "before")))(t)
-		c.net.Cut(func(from, to string) bool { return from != "client" && (from == "a" || to == "a") })
+		c.net.Partition(func(from, to string) bool { return from != "client" && (from == "a" || to == "a") })
 		time.Sleep(2 * time.Second)
 		index, began := put(t, c.servers["b"], "meanwhile"), time.Now()
 		if e, err := w.Next(t.Context()); err != nil || e.Index != index || time.Since(began) > 8*time.Second {
@@ -256,7 +256,7 @@ func TestLostServerRepeatsNoCommitAndEndsViews(t *testing.T) {
 		w := testutil.MustGet(c.servers["a"].Watch(t.Context(), kv.Control, c.servers["a"].Index(kv.Control)))(t)
 		go func() {
 			_, _ = w.Next(t.Context())
-			c.net.Cut(func(from, to string) bool { return from == "client" && to == "a" })
+			c.net.Partition(func(from, to string) bool { return from == "client" && to == "a" })
 		}()
 		b := new(kv.Batch)
 		b.Add([]byte("n"), 1)
@@ -280,7 +280,7 @@ func TestNoServerResponds(t *testing.T) {
 	inThree(t, func(t *testing.T, c *cluster) {
 		index := put(t, c, "before")
 		w := testutil.MustGet(c.Watch(t.Context(), kv.Control, index))(t)
-		c.net.Cut(func(from, _ string) bool { return from == "client" })
+		c.net.Partition(func(from, _ string) bool { return from == "client" })
 		time.Sleep(5 * time.Second)
 		b := new(kv.Batch)
 		b.Put([]byte("refused"), nil)
@@ -295,7 +295,7 @@ func TestNoServerResponds(t *testing.T) {
 			defer w.Close()
 		}
 		put(t, c.servers["b"], "meanwhile")
-		time.AfterFunc(time.Minute, func() { c.net.Cut(nil) })
+		time.AfterFunc(time.Minute, func() { c.net.Partition(nil) })
 		if e, err := w.Next(t.Context()); err != nil || e.Index != index+1 || string(e.Puts[0].Key) != "meanwhile" {
 			t.Fatalf("event %+v, %v", e, err)
 		}
@@ -305,11 +305,11 @@ func TestNoServerResponds(t *testing.T) {
 func TestCallGoesOnAsSoonAsAServerIsBack(t *testing.T) {
 	inThree(t, func(t *testing.T, c *cluster) {
 		for _, back := range []string{"a", "b", "c"} {
-			c.net.Cut(func(from, _ string) bool { return from == "client" })
+			c.net.Partition(func(from, _ string) bool { return from == "client" })
 			time.Sleep(5 * time.Second)
 			responds := make(chan time.Time, 1)
 			time.AfterFunc(3*time.Second, func() {
-				c.net.Cut(func(from, to string) bool { return from == "client" && to != back })
+				c.net.Partition(func(from, to string) bool { return from == "client" && to != back })
 				c.client.AwaitUp(t.Context(), back)
 				responds <- time.Now()
 			})

@@ -69,7 +69,7 @@ const sameNews = "="
 // unreachable nodes. If known equals the hash of that node list, sameNews is sent in its place.
 func (sv *server) appendNews(m peer.Message, known uint64) peer.Message {
 	silent := sv.silent.Load()
-	if silent == nil || time.Since(silent.at) > gather { // cached, because Down scans every node
+	if silent == nil || time.Since(silent.at) > pollInterval { // cached, because Down scans every node
 		ids := []byte(strings.Join(slices.Sorted(slices.Values(sv.node.Down())), " "))
 		silent = &silentNodes{ids, xxh3.Hash(ids), time.Now()}
 		sv.silent.Store(silent)
@@ -128,8 +128,8 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 	return nil, errors.Join(fmt.Errorf("unknown record operation %d", op), d.Err)
 }
 
-// unable wraps errors that are specific to this server in errTryAnother, so that the client fails over.
-func unable(err error) error {
+// markRetryable wraps errors that are specific to this server in errTryAnother, so that the client fails over.
+func markRetryable(err error) error {
 	for _, e := range []error{
 		kv.ErrUnavailable, kv.ErrClosed, kv.ErrFailed, context.Canceled, context.DeadlineExceeded,
 	} {
@@ -143,12 +143,12 @@ func unable(err error) error {
 func (sv *server) catchUp(ctx context.Context, s kv.Shard) error {
 	ctx, cancel := context.WithTimeout(ctx, sv.Timeout)
 	defer cancel()
-	return unable(sv.store.CatchUp(ctx, s))
+	return markRetryable(sv.store.CatchUp(ctx, s))
 }
 
 func (sv *server) commit(ctx context.Context, c *peer.Conn, s kv.Shard, b *kv.Batch) (peer.Message, error) {
 	if sv.store.Leader(s) == "" { // Commit would wait for a leader until the caller has given up
-		return nil, unable(kv.ErrUnavailable)
+		return nil, markRetryable(kv.ErrUnavailable)
 	}
 	res, err := kv.Result{}, b.Validate()
 	switch {
@@ -164,7 +164,7 @@ func (sv *server) commit(ctx context.Context, c *peer.Conn, s kv.Shard, b *kv.Ba
 		return success().Uint(0, uint64(failed.Cond)), nil
 	}
 	// ErrUnknownOutcome comes first in statuses, so it takes precedence over errTryAnother.
-	return success().Uint(uint64(res.Index), 0), unable(err)
+	return success().Uint(uint64(res.Index), 0), markRetryable(err)
 }
 
 // events returns the events after an index, and waits for the first one. If wait is 0, it only checks that the index
@@ -179,7 +179,7 @@ func (sv *server) events(
 	}
 	w, err := sv.store.Watch(ctx, s, after)
 	if err != nil {
-		return nil, unable(err)
+		return nil, markRetryable(err)
 	}
 	defer w.Close()
 	waiting, cancel := context.WithTimeout(ctx, wait)
@@ -198,7 +198,7 @@ func (sv *server) events(
 	} else if errors.Is(err, context.DeadlineExceeded) {
 		err = sv.catchUp(ctx, s) // make sure that the silence is not due to a network partition
 	} else {
-		err = unable(err)
+		err = markRetryable(err)
 	}
 	if err == nil {
 		events, err = sv.authorizedEvents(ctx, c, s, events)
@@ -227,7 +227,7 @@ func (sv *server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, e
 	v, err := sv.store.View(opening, s)
 	cancel()
 	if err != nil {
-		return orFailure(nil, unable(err)), nil
+		return orFailure(nil, markRetryable(err)), nil
 	}
 	defer v.Close()
 	defer c.Expect(maxViewAge)()

@@ -33,7 +33,7 @@ type follower struct {
 
 	mu    sync.Mutex
 	floor kv.Index // the last commit that this node has seen
-	// Sync call numbers: the one that stale reads require (see saw), and the last to succeed.
+	// Sync call numbers: the one that stale reads require (see observe), and the last to succeed.
 	due, succeeded uint64
 	listings       []listing          // listings that wait for their rows
 	interrupt      context.CancelFunc // ends the wait for a delta
@@ -84,7 +84,7 @@ func (f *follower) fetchNow() {
 // run fetches deltas until the store is closed.
 func (f *follower) run() {
 	defer close(f.stopped)
-	for life := f.st.life; life.Err() == nil; {
+	for life := f.st.lifetime; life.Err() == nil; {
 		err := f.st.retry(life, kv.Control, func(_ context.Context, server string) error {
 			calling, cancel := context.WithCancel(life) // a large share may take longer than any timeout
 			defer cancel()
@@ -101,7 +101,7 @@ func (f *follower) run() {
 		}
 		select {
 		case <-f.awaited:
-		case <-time.After(gather):
+		case <-time.After(pollInterval):
 		}
 	}
 }
@@ -235,7 +235,7 @@ func (f *follower) sync(ctx context.Context) error {
 		select {
 		case <-moved: // perhaps by a delta that was on its way before the call
 		case <-ctx.Done():
-		case <-f.st.life.Done():
+		case <-f.st.lifetime.Done():
 		case <-timeout.C:
 			return fmt.Errorf("%w: this node's share of the records is behind", kv.ErrUnavailable)
 		}
@@ -274,13 +274,13 @@ func (f *follower) List(ctx context.Context, prefix string) (kv.View, error) {
 		return v, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
-	case <-f.st.life.Done():
+	case <-f.st.lifetime.Done():
 		return nil, kv.ErrClosed
 	}
 }
 
 func (f *follower) Watch(from kv.Index) (kv.Watcher, error) {
-	return f.copy.Watch(f.st.life, from, false)
+	return f.copy.Watch(f.st.lifetime, from, false)
 }
 
 // serveShare serves the operations on the share of the calling node.
@@ -309,7 +309,7 @@ func (sv *server) serveShare(ctx context.Context, c *peer.Conn, op uint64, d *pe
 			delta, err = sv.Router.Next(ctx, node, token)
 		}
 		if errors.Is(err, share.ErrNoSession) {
-			err = sv.Router.AwaitTurn(waiting, node)
+			err = sv.Router.AwaitResumeSlot(waiting, node)
 		}
 	case opResume:
 		after, sums := kv.Index(d.Uint()), []uint64(nil)
@@ -330,7 +330,7 @@ func (sv *server) serveShare(ctx context.Context, c *peer.Conn, op uint64, d *pe
 		}
 	}
 	if err != nil {
-		return nil, unable(err)
+		return nil, markRetryable(err)
 	}
 	frameLen, send := pageLen, c.Send
 	if single {

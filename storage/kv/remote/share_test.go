@@ -53,15 +53,15 @@ func TestShareIsCurrentOrUnavailable(t *testing.T) {
 		for range 10 {
 			check(20 * time.Millisecond)
 		}
-		c.net.Cut(func(from, to string) bool { return from != "client" && (from == "a" || to == "a") })
+		c.net.Partition(func(from, to string) bool { return from != "client" && (from == "a" || to == "a") })
 		time.Sleep(2 * time.Second)
 		check(4 * time.Second)
-		c.net.Cut(func(from, _ string) bool { return from != "client" })
+		c.net.Partition(func(from, _ string) bool { return from != "client" })
 		time.Sleep(2 * time.Second)
 		if _, err := c.Share().View(t.Context()); !errors.Is(err, kv.ErrUnavailable) {
 			t.Fatalf("without a majority a view of the share returned %v, want ErrUnavailable", err)
 		}
-		c.net.Cut(nil)
+		c.net.Partition(nil)
 		time.Sleep(10 * time.Second)
 		check(time.Second)
 	})
@@ -101,7 +101,7 @@ func TestHeartbeatsShareDurableCommits(t *testing.T) {
 		if err := beat(0, kv.Cond{Kind: kv.CondAbsent, Key: []byte("beat.0")}); !errors.Is(err, kv.ErrConditionFailed) {
 			t.Errorf("a heartbeat with a false condition returned %v", err)
 		}
-		c.net.Cut(func(from, _ string) bool { return from != "client" })
+		c.net.Partition(func(from, _ string) bool { return from != "client" })
 		all(false)
 	})
 }
@@ -215,7 +215,7 @@ func TestStaleReadsNeedNoServerAndNeverGoBack(t *testing.T) {
 		}
 		index := put(t, c, "own.row")
 		check("its own commit", index)
-		c.net.Cut(func(string, string) bool { return true })
+		c.net.Partition(func(string, string) bool { return true })
 		check("the loss of all servers", index)
 	})
 }

@@ -16,9 +16,9 @@ import (
 // older data than what this node has seen: each commit and each read from a server records how new the copy must be
 // before it is read again.
 
-// saw records that this node has seen the commit with the given index, so later stale reads must include it. An index
-// of 0 stands for all commits so far, and forces a sync.
-func (f *follower) saw(index kv.Index) {
+// observe records that this node has seen the commit with the given index, so later stale reads must include it. An
+// index of 0 stands for all commits so far, and forces a sync.
+func (f *follower) observe(index kv.Index) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.floor = max(f.floor, index)
@@ -40,7 +40,7 @@ const maxEcho = 250 * time.Millisecond
 // commit commits a batch to the control shard.
 func (f *follower) commit(b *kv.Batch, reserve kv.Reserve) (kv.Result, error) {
 	echoes := slices.ContainsFunc(b.Ops, func(op kv.Op) bool { _, err := f.copy.Get(op.Key); return err == nil })
-	result, err := f.st.commit(kv.WithReserve(f.st.life, reserve), kv.Control, b)
+	result, err := f.st.commit(kv.WithReserve(f.st.lifetime, reserve), kv.Control, b)
 	f.committed(result.Index, echoes)
 	return result, err
 }
@@ -48,7 +48,7 @@ func (f *follower) commit(b *kv.Batch, reserve kv.Reserve) (kv.Result, error) {
 // committed records a commit. If the commit has changed the share (echoes is true), committed waits for the delta that
 // is bound to follow, which spares the next read a call.
 func (f *follower) committed(commit kv.Index, echoes bool) {
-	defer f.saw(commit)
+	defer f.observe(commit)
 	for late := time.After(maxEcho); echoes; {
 		index, _, moved := f.copy.State()
 		if index >= commit {
@@ -86,7 +86,7 @@ func (f *follower) get(ctx context.Context, key []byte) (kv.Value, error) {
 	}
 	v, err := f.st.get(ctx, kv.Control, key)
 	if err == nil || errors.Is(err, kv.ErrNotFound) {
-		f.saw(v.Revision)
+		f.observe(v.Revision)
 	}
 	return v, err
 }

@@ -63,8 +63,8 @@ type Store struct {
 	commits, conflicts atomic.Uint64
 	views, watchers    atomic.Int64
 
-	life context.Context
-	end  context.CancelFunc
+	lifetime context.Context
+	end      context.CancelFunc
 }
 
 var _ kv.Store = (*Store)(nil)
@@ -74,7 +74,7 @@ func Open(cfg Config) *Store {
 	st := &Store{cfg: cfg, servers: servers{node: cfg.Node}}
 	st.viewing, st.getting = make(slots, maxPaced), make(slots, maxPaced)
 	st.silent.Store(new(silentNodes))
-	st.life, st.end = context.WithCancel(context.Background())
+	st.lifetime, st.end = context.WithCancel(context.Background())
 	for s := range kv.Shard(cfg.Shards) {
 		st.feeds = append(st.feeds, newFeed(st, s))
 		st.gets = append(st.gets, &getQueue{turn: make(chan struct{}, 1), waiting: map[*get]bool{}})
@@ -102,7 +102,7 @@ func (st *Store) readNews(d *peer.Decoder) {
 // check returns an error if a call must not begin.
 func (st *Store) check(ctx context.Context, s kv.Shard) error {
 	switch {
-	case st.life.Err() != nil:
+	case st.lifetime.Err() != nil:
 		return kv.ErrClosed
 	case int(s) >= st.cfg.Shards:
 		return fmt.Errorf("%w: %d of %d", kv.ErrNoShard, s, st.cfg.Shards)
@@ -117,7 +117,7 @@ func (st *Store) retry(ctx context.Context, s kv.Shard, f func(ctx context.Conte
 	}
 	limited, cancel := context.WithTimeout(ctx, st.cfg.Timeout)
 	defer cancel()
-	defer context.AfterFunc(st.life, cancel)()
+	defer context.AfterFunc(st.lifetime, cancel)()
 	for pause := retryPause; ; pause = max(retryPause, min(pause+pause/2, st.cfg.Timeout/20)) {
 		server := st.servers.current()
 		err := f(limited, server)
@@ -213,7 +213,7 @@ func (st *Store) Shards() int { return st.cfg.Shards }
 
 // Usage implements kv.Store. It counts the calls of this node.
 func (st *Store) Usage() kv.Usage {
-	if st.life.Err() != nil {
+	if st.lifetime.Err() != nil {
 		return kv.Usage{}
 	}
 	return kv.Usage{

@@ -54,7 +54,7 @@ func (st *Store) view(ctx context.Context, s kv.Shard) (*view, error) {
 		return nil, err
 	}
 	if f := st.follower(s); f != nil {
-		f.saw(v.index)
+		f.observe(v.index)
 	}
 	st.views.Add(1)
 	return v, nil
@@ -69,7 +69,7 @@ func (v *view) open(ctx context.Context, server string, s kv.Shard) (err error) 
 		v.index, v.id, v.server, v.cancel = kv.Index(d.Uint()), d.Uint(), server, func() {}
 		return d.Err
 	}
-	life, cancel := context.WithCancel(v.st.life) // the view outlives ctx
+	life, cancel := context.WithCancel(v.st.lifetime) // the view outlives ctx
 	stop := context.AfterFunc(ctx, cancel)
 	var response []byte
 	c, err := v.st.cfg.Node.Open(life, server, method, request(opView, s))
@@ -100,7 +100,7 @@ func (v *view) exchange(frame []byte) (response []byte, err error) {
 	}
 	if response, err = v.call(frame); err != nil {
 		v.err = fmt.Errorf("%w: the server of a view is lost: %v", kv.ErrUnavailable, err)
-		if v.st.life.Err() != nil {
+		if v.st.lifetime.Err() != nil {
 			v.err = kv.ErrClosed
 		}
 	}
@@ -109,7 +109,7 @@ func (v *view) exchange(frame []byte) (response []byte, err error) {
 
 func (v *view) call(frame []byte) (response []byte, err error) {
 	if v.conn == nil {
-		ctx, cancel := context.WithTimeout(v.st.life, v.st.cfg.Timeout)
+		ctx, cancel := context.WithTimeout(v.st.lifetime, v.st.cfg.Timeout)
 		defer cancel()
 		return v.st.call(ctx, v.server, append(request(opRead, kv.Control).Uint(v.id), frame...))
 	}

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// gather is the minimum interval between polls for events. It bounds the calls that a busy shard causes, whatever
-	// its commit rate.
-	gather = 50 * time.Millisecond
+	// pollInterval is the minimum interval between polls for events. It bounds the calls that a busy shard causes,
+	// whatever its commit rate.
+	pollInterval = 50 * time.Millisecond
 	// keptResponses is the number of responses that a feed keeps for watchers that are slower than others.
 	keptResponses = 16
 )
@@ -130,7 +130,7 @@ func (f *feed) next(ctx context.Context, after kv.Index) ([]kv.Event, error) {
 
 // pause waits for events to accumulate, unless a caller is waiting for them.
 func (f *feed) pause(ctx context.Context, after kv.Index) {
-	t := time.NewTimer(gather - time.Since(f.fetched))
+	t := time.NewTimer(pollInterval - time.Since(f.fetched))
 	defer t.Stop()
 	for f.expected.Load() <= uint64(after) {
 		select {
@@ -149,24 +149,24 @@ func (st *Store) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watch
 		return nil, err
 	}
 	if f := st.follower(s); f != nil {
-		return f.copy.Watch(st.life, from, true)
+		return f.copy.Watch(st.lifetime, from, true)
 	}
 	if _, err := st.feeds[s].call(ctx, from, 0); err != nil {
 		return nil, err
 	}
 	w := &watcher{feed: st.feeds[s], at: from}
-	life, cancel := context.WithCancel(st.life)
+	life, cancel := context.WithCancel(st.lifetime)
 	st.watchers.Add(1)
-	w.life, w.close = life, sync.OnceFunc(func() { cancel(); st.watchers.Add(-1) })
+	w.lifetime, w.close = life, sync.OnceFunc(func() { cancel(); st.watchers.Add(-1) })
 	return w, nil
 }
 
 type watcher struct {
-	feed    *feed
-	at      kv.Index // commit index of the last event that was returned
-	pending []kv.Event
-	life    context.Context
-	close   func()
+	feed     *feed
+	at       kv.Index // commit index of the last event that was returned
+	pending  []kv.Event
+	lifetime context.Context
+	close    func()
 }
 
 // Next returns the next event. It keeps waiting while no server is reachable, as the watcher of a replica does.
@@ -174,13 +174,13 @@ func (w *watcher) Next(ctx context.Context) (e kv.Event, err error) {
 	if len(w.pending) == 0 {
 		waiting, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer context.AfterFunc(w.life, cancel)()
+		defer context.AfterFunc(w.lifetime, cancel)()
 		for len(w.pending) == 0 && waiting.Err() == nil && (err == nil || errors.Is(err, kv.ErrUnavailable)) {
 			w.pending, err = w.feed.next(waiting, w.at)
 		}
 	}
 	switch {
-	case w.life.Err() != nil:
+	case w.lifetime.Err() != nil:
 		return e, kv.ErrClosed
 	case ctx.Err() != nil:
 		return e, ctx.Err()

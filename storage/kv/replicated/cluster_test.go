@@ -63,7 +63,7 @@ func TestSnapshotReplacesTheStateButNoView(t *testing.T) {
 		b.Delete([]byte("old"))
 		testutil.MustGet(c.testNode("a").Commit(t.Context(), 0, b))(c.t)
 		time.Sleep(10 * time.Second)
-		c.net.Cut(nil)
+		c.net.Partition(nil)
 		c.compare()
 		if _, err := v.Get([]byte("old")); err != nil {
 			t.Errorf("a view from before the snapshot: %v", err)
@@ -123,7 +123,7 @@ func TestMinorityRefusesReadsAndWrites(t *testing.T) {
 		if err := put(c.testNode("a"), 0, "k", 3); !errors.Is(err, kv.ErrUnavailable) {
 			t.Errorf("the old leader commits: %v, want ErrUnavailable", err)
 		}
-		c.net.Cut(nil)
+		c.net.Partition(nil)
 		c.want("a", 0, "k", 2)
 	})
 }
@@ -139,7 +139,7 @@ func TestWriteWaitsForReadLeases(t *testing.T) {
 			withThree(t, func(t *testing.T, c *cluster) {
 				free := 0
 				for i := range 5 {
-					c.net.Cut(nil)
+					c.net.Partition(nil)
 					testutil.Must(c.t, put(c.testNode("a"), 0, "k", i))
 					time.Sleep(8 * time.Second)
 					c.want("c", 0, "k", i)
@@ -346,15 +346,15 @@ func TestLeadershipIsTransferredToANodeWhoseEntriesHang(t *testing.T) {
 			time.Sleep(15 * time.Second)
 			var holding atomic.Bool
 			holding.Store(true)
-			c.net.Cut(func(from, to string) bool { return from == "a" && to == "b" && holding.Load() })
+			c.net.Partition(func(from, to string) bool { return from == "a" && to == "b" && holding.Load() })
 			testutil.Must(c.t, put(c.testNode("a"), 0, "k", 1))
 			holding.Store(false)
 			c.testNode("a").SetNodes([]replicated.NodeInfo{{ID: "b"}, {ID: "a"}, {ID: "c"}})
 			time.Sleep(8 * time.Second)
-			c.net.Cut(func(from, to string) bool { return from == "a" || to == "a" })
+			c.net.Partition(func(from, to string) bool { return from == "a" || to == "a" })
 			c.testNode("a").introduce(c.nodes)
 			time.Sleep(4 * time.Second)
-			c.net.Cut(nil)
+			c.net.Partition(nil)
 		}
 	})
 }

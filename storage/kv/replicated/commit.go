@@ -91,7 +91,7 @@ func (g *group) propose(ctx context.Context, c command) outcome {
 		return o
 	case <-ctx.Done():
 		return outcome{err: fmt.Errorf("%w: shard %d: %w", kv.ErrUnknownOutcome, g.shard, context.Cause(ctx))}
-	case <-g.st.life.Done():
+	case <-g.st.lifetime.Done():
 		return outcome{err: fmt.Errorf("%w: this node has stopped", kv.ErrUnknownOutcome)}
 	}
 }
@@ -217,7 +217,7 @@ func (m machine) apply(b *kv.Batch, position uint64) outcome {
 	}
 	m.applying.start()
 	defer m.applying.stop()
-	index, err := m.st.cfg.State.Apply(m.st.life, m.shard, b, position)
+	index, err := m.st.cfg.State.Apply(m.st.lifetime, m.shard, b, position)
 	switch {
 	case err == nil, errors.Is(err, kv.ErrConditionFailed), errors.Is(err, kv.ErrInvalid):
 		m.advance(position)

@@ -48,7 +48,7 @@ func (st *Store) Compare(ctx context.Context, s kv.Shard) (map[string][]string, 
 
 // beginDigest hashes the state as it is now, in the background. It is called before the entry is applied.
 func (g *group) beginDigest(id proposalID, position uint64) {
-	v, err := g.st.cfg.State.View(g.st.life, g.shard)
+	v, err := g.st.cfg.State.View(g.st.lifetime, g.shard)
 	if err != nil {
 		return
 	}
@@ -66,7 +66,7 @@ func (g *group) beginDigest(id proposalID, position uint64) {
 			row = row[:0].Bytes(it.Key()).Uint(uint64(it.Revision())).Bytes(it.Value())
 			h.Write(row)
 			if took := time.Since(begun); took > retryPause { // leave half the time to requests
-				peer.Sleep(g.st.life, took)
+				peer.Sleep(g.st.lifetime, took)
 				begun = time.Now()
 			}
 		}

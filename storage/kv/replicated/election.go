@@ -19,7 +19,7 @@ import (
 // watchLeaders starts an election as soon as a leader has been silent for too long. The Raft library checks so rarely
 // that it may take three times as long to notice.
 func (st *Store) watchLeaders() {
-	for pause := time.Duration(0); peer.Sleep(st.life, pause); {
+	for pause := time.Duration(0); peer.Sleep(st.lifetime, pause); {
 		st.checkStores()
 		pause = peer.UntilTick(st.cfg.Election / 2)
 		for _, g := range st.groups {
@@ -76,14 +76,14 @@ type campaign struct {
 	granted   time.Time
 }
 
-// giveWay waits so that the candidate that has just got this node's pre-vote can finish its election. It does not wait
-// if that pre-vote went to the candidate passed in. It reports whether the term is still the same. The caller holds
-// campaign.mu, which is unlocked during the wait.
-func (g *group) giveWay(candidate string) bool {
+// yieldToCandidate waits so that the candidate that has just got this node's pre-vote can finish its election. It does
+// not wait if that pre-vote went to the candidate passed in. It reports whether the term is still the same. The caller
+// holds campaign.mu, which is unlocked during the wait.
+func (g *group) yieldToCandidate(candidate string) bool {
 	c, term := &g.campaign, g.raft.CurrentTerm()
 	if wait := g.st.cfg.Election/2 - time.Since(c.granted); wait > 0 && c.favored != candidate {
 		c.mu.Unlock()
-		peer.Sleep(g.st.life, wait)
+		peer.Sleep(g.st.lifetime, wait)
 		c.mu.Lock()
 	}
 	return g.raft.CurrentTerm() == term
@@ -95,7 +95,7 @@ func (g *group) announce(req *raft.RequestPreVoteRequest) {
 	c := &g.campaign
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	g.giveWay(g.st.id)
+	g.yieldToCandidate(g.st.id)
 	c.own, c.requested = req, time.Now()
 }
 
@@ -105,7 +105,7 @@ func (g *group) grants(req *raft.RequestPreVoteRequest) bool {
 	c := &g.campaign
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !g.giveWay(string(req.ID)) ||
+	if !g.yieldToCandidate(string(req.ID)) ||
 		time.Since(c.requested) < g.st.cfg.Election/2 && compareCandidates(c.own, req) > 0 {
 		return false
 	}

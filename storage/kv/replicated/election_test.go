@@ -52,7 +52,7 @@ func TestSimultaneousCandidatesNeedOneElection(t *testing.T) {
 				t.Fatalf("the term went from %d to %d", before, term)
 			}
 			c.lag.Store(0)
-			c.net.Cut(nil)
+			c.net.Partition(nil)
 		}
 	})
 }
@@ -66,7 +66,7 @@ func (c *cluster) loseLeader(value int) (read, write time.Duration) {
 	testutil.Must(c.t, put(c.testNode(leader), 0, "k", value))
 	begun := time.Now()
 	c.isolate(leader)
-	defer c.net.Cut(nil)
+	defer c.net.Partition(nil)
 	var writing sync.WaitGroup
 	var err error
 	writing.Go(func() { err, write = put(c.testNode(others[0]), 0, "other", value), time.Since(begun) })

@@ -114,7 +114,7 @@ func (c *cluster) fault(deck *testutil.Deck) string {
 	c.rng.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 	leader, _ := c.leader(kv.Shard(c.rng.IntN(faultShards)))
 	outage := func(stop func(...string), ids ...string) { stop(ids...); last(); testutil.Must(c.t, c.start(ids...)) }
-	cut := func(f func(from, to string) bool) { c.net.Cut(f); last() }
+	cut := func(f func(from, to string) bool) { c.net.Partition(f); last() }
 	half := ids[:len(ids)/2]
 	faults := []struct {
 		name string
@@ -194,10 +194,10 @@ func (c *cluster) fault(deck *testutil.Deck) string {
 			c.isolate(ids[1])
 			last()
 			c.damage(ids[0], "log")
-			c.net.Cut(func(from, _ string) bool { return from == ids[2] })
+			c.net.Partition(func(from, _ string) bool { return from == ids[2] })
 			testutil.Must(c.t, c.refill(ids[0], [][]string{{"log"}, {"log", "state"}}[c.rng.IntN(2)]...))
 			last()
-			c.net.Cut(nil)
+			c.net.Partition(nil)
 			c.awaitConvergence()
 		}},
 		{"join or removal", func() {
@@ -212,7 +212,7 @@ func (c *cluster) fault(deck *testutil.Deck) string {
 	}
 	f := faults[deck.Draw(c.rng, len(faults))]
 	f.run()
-	c.net.Cut(nil)
+	c.net.Partition(nil)
 	last()
 	return f.name
 }

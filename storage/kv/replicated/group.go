@@ -37,17 +37,17 @@ type group struct {
 	appended signal        // fires when entries from a leader were appended
 	applying stopwatch
 
-	leading   atomic.Pointer[leadership] // the last term in which this node was elected
-	committed atomic.Pointer[readPoint]  // the latest commit that a leader has reported
-	reading   reading
-	campaign  campaign
-	packer    packer
-	importing contextMutex
-	received  received
-	digest    atomic.Pointer[digest]
-	outdated  atomic.Bool               // the replica may have been restored from an older copy; see witness.go
-	owed      atomic.Uint64             // while outdated: the position that another node saw this node apply
-	resumes   atomic.Pointer[time.Time] // see Pause
+	leading          atomic.Pointer[leadership] // the last term in which this node was elected
+	committed        atomic.Pointer[readPoint]  // the latest commit that a leader has reported
+	reading          reading
+	campaign         campaign
+	packer           packer
+	importing        contextMutex
+	received         received
+	digest           atomic.Pointer[digest]
+	outdated         atomic.Bool               // the replica may have been restored from an older copy; see witness.go
+	requiredPosition atomic.Uint64             // while outdated: the position that another node saw this node apply
+	resumes          atomic.Pointer[time.Time] // see Pause
 
 	mu        sync.Mutex
 	proposals map[proposalID]*proposal
@@ -110,7 +110,7 @@ func (g *group) run() {
 		select {
 		case <-g.raft.LeaderCh():
 		case <-again:
-		case <-g.st.life.Done():
+		case <-g.st.lifetime.Done():
 			return
 		}
 	}
@@ -153,13 +153,13 @@ func (g *group) await(ctx context.Context, f func() error) error {
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-g.st.life.Done():
+	case <-g.st.lifetime.Done():
 		return g.st.Err()
 	}
 }
 
 // succeeds reports whether a future of the library ends without an error.
-func (g *group) succeeds(f raft.Future) bool { return g.await(g.st.life, f.Error) == nil }
+func (g *group) succeeds(f raft.Future) bool { return g.await(g.st.lifetime, f.Error) == nil }
 
 // shutdown stops the Raft library. A stopped library never completes the futures that it has queued, so shutdown first
 // waits for them: a leader that sends nothing steps down within Config.Election.

@@ -58,12 +58,12 @@ func (g *group) heartbeat(to string, term uint64) (taken bool, err error) {
 
 func (g *group) sendHeartbeats(to string, b *heartbeatBatch) {
 	defer close(b.done)
-	peer.Sleep(g.st.life, peer.UntilTick(g.st.cfg.Election/4))
+	peer.Sleep(g.st.lifetime, peer.UntilTick(g.st.cfg.Election/4))
 	all := &g.st.heartbeats
 	all.mu.Lock()
 	delete(all.next, to)
 	all.mu.Unlock()
-	g.exchange(g.st.life, to, b)
+	g.exchange(g.st.lifetime, to, b)
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.last[to] = b

@@ -142,7 +142,7 @@ func (g *group) leadership(term uint64) *leadership {
 // awaitOldLeases waits until the leases of all earlier terms have ended.
 func (l *leadership) awaitOldLeases() {
 	if d := leaseWait - time.Since(l.elected); d > 0 {
-		peer.Sleep(l.g.st.life, d)
+		peer.Sleep(l.g.st.lifetime, d)
 	}
 }
 
@@ -194,7 +194,7 @@ func (l *leadership) confirm(ctx context.Context) error {
 
 // requestTerms sends a node a beat without heartbeats. The response confirms this node's terms in all shards.
 func (l *leadership) requestTerms(id string) {
-	ctx, cancel := context.WithTimeout(l.g.st.life, l.g.st.cfg.Election)
+	ctx, cancel := context.WithTimeout(l.g.st.lifetime, l.g.st.cfg.Election)
 	defer cancel()
 	l.g.exchange(ctx, id, new(heartbeatBatch))
 }

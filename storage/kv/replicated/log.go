@@ -82,11 +82,11 @@ func openLog(st *Store, s kv.Shard) (*logStore, error) {
 // commit writes a batch. On a full disk it waits for space.
 func (l *logStore) commit(b *kv.Batch) error {
 	for l.st.Err() == nil {
-		switch _, err := l.st.cfg.Log.Commit(l.st.life, l.shard, b); {
+		switch _, err := l.st.cfg.Log.Commit(l.st.lifetime, l.shard, b); {
 		case err == nil:
 			return nil
 		case errors.Is(err, kv.ErrNoSpace) && l.st.cfg.Log.Err() == nil:
-			peer.Sleep(l.st.life, l.st.cfg.Election)
+			peer.Sleep(l.st.lifetime, l.st.cfg.Election)
 		default:
 			l.st.fail(fmt.Errorf("log of shard %d: %w", l.shard, err))
 		}
@@ -98,7 +98,7 @@ func (l *logStore) FirstIndex() (uint64, error) { return l.edge(kv.Iterator.Firs
 func (l *logStore) LastIndex() (uint64, error)  { return l.edge(kv.Iterator.Last) }
 
 func (l *logStore) edge(move func(kv.Iterator) bool) (index uint64, err error) {
-	v, err := l.st.cfg.Log.View(l.st.life, l.shard)
+	v, err := l.st.cfg.Log.View(l.st.lifetime, l.shard)
 	if err != nil {
 		return 0, err
 	}
@@ -113,7 +113,7 @@ func (l *logStore) GetLog(index uint64, out *raft.Log) error {
 	e := l.cache[index%cachedEntries].Load()
 	if e == nil || e.Index != index {
 		var err error
-		if e, err = l.read(l.st.life, index); errors.Is(err, kv.ErrNotFound) {
+		if e, err = l.read(l.st.lifetime, index); errors.Is(err, kv.ErrNotFound) {
 			return raft.ErrLogNotFound
 		} else if err != nil {
 			l.st.fail(fmt.Errorf("log of shard %d, entry %d: %w", l.shard, index, err))
@@ -225,7 +225,7 @@ func (l *logStore) drop(b *kv.Batch, from, to uint64) {
 }
 
 func (l *logStore) Get(key []byte) ([]byte, error) {
-	v, err := l.st.cfg.Log.Get(l.st.life, l.shard, key)
+	v, err := l.st.cfg.Log.Get(l.st.lifetime, l.shard, key)
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil, nil
 	}

@@ -69,7 +69,7 @@ func (st *Store) indexes(ctx context.Context) ([]kv.Index, error) {
 
 // pauseLeaders asks the leaders to append nothing for d from now on.
 func (st *Store) pauseLeaders(d time.Duration) {
-	ctx, cancel := context.WithTimeout(st.life, 2*st.cfg.Election)
+	ctx, cancel := context.WithTimeout(st.lifetime, 2*st.cfg.Election)
 	defer cancel()
 	var all sync.WaitGroup
 	for _, g := range st.groups {

@@ -79,7 +79,7 @@ func (g *group) catchUp(ctx context.Context) error {
 		case <-moved:
 		case <-limited.Done():
 			return g.unavailable(ctx)
-		case <-g.st.life.Done():
+		case <-g.st.lifetime.Done():
 			return g.st.Err()
 		}
 	}
@@ -191,13 +191,13 @@ func (g *group) followCommits() {
 			p := g.committed.Load()
 			return g.raft.CommitIndex() >= last || p != nil && p.position >= last
 		}
-		for pause := soon; pause < g.st.cfg.Election && !known() && peer.Sleep(g.st.life, pause) &&
+		for pause := soon; pause < g.st.cfg.Election && !known() && peer.Sleep(g.st.lifetime, pause) &&
 			!known(); pause *= 2 {
-			_, _ = g.readPoint(g.st.life) // the loop retries after an error
+			_, _ = g.readPoint(g.st.lifetime) // the loop retries after an error
 		}
 		select {
 		case <-appended:
-		case <-g.st.life.Done():
+		case <-g.st.lifetime.Done():
 			return
 		}
 	}

@@ -35,7 +35,7 @@ import (
 
 const (
 	keyVoteFor = "LastVoteCand" // named by the library
-	nobody     = "-"            // not the id of a node
+	noNode     = "-"            // not the id of a node
 )
 
 var errRefilling = errors.New("this node is replacing its damaged store")
@@ -108,7 +108,7 @@ func Refill(ctx context.Context, cfg Config, d Damage, others []string) error {
 		}
 	}
 	for s := range kv.Shard(cfg.State.Shards()) {
-		l, err := openLog(&Store{cfg: cfg, life: ctx}, s)
+		l, err := openLog(&Store{cfg: cfg, lifetime: ctx}, s)
 		if err == nil {
 			err = r.retry(ctx, fmt.Sprint("shard ", s), func() error { return r.reachSnapshot(ctx, l) })
 		}
@@ -172,7 +172,7 @@ func (r *refill) reachSnapshot(ctx context.Context, l *logStore) error {
 
 // fetch gets shard s from another node, unless the local state has already reached the log position least.
 func (r *refill) fetch(ctx context.Context, s kv.Shard, least uint64) (failures error) {
-	least = max(least, 1) // a new log passes 0, but every shard of a cluster has a position above 0; see Found
+	least = max(least, 1) // a new log passes 0, but every shard of a cluster has a position above 0; see Bootstrap
 	if r.cfg.State.Position(s) >= least {
 		return nil
 	}
@@ -199,7 +199,7 @@ func (r *refill) fetchFrom(ctx context.Context, id string, s kv.Shard, least uin
 	frame, err := c.Receive(nil)
 	done()
 	if err == nil {
-		_, err = r.received[s].state(ctx, c, &r.cfg, s, (&peer.Decoder{Rest: frame}).Uint())
+		_, err = r.received[s].importState(ctx, c, &r.cfg, s, (&peer.Decoder{Rest: frame}).Uint())
 	}
 	return err
 }
@@ -225,7 +225,7 @@ func (r *refill) serve(_ context.Context, c *peer.Conn, request []byte) ([]byte,
 		all := make([]replicaReport, len(r.received))
 		for s := range all {
 			all[s] = replicaReport{
-				State: ReplicaDamaged, Applied: r.cfg.State.Position(kv.Shard(s)), Deaf: true,
+				State: ReplicaDamaged, Applied: r.cfg.State.Position(kv.Shard(s)), NoLeader: true,
 				Received: r.received[s].done.Load(), Size: r.received[s].size.Load(),
 			}
 		}
@@ -250,7 +250,7 @@ func (r *refill) beginLog(ctx context.Context) error {
 		b := new(kv.Batch)
 		b.Put([]byte(keyTerm), kv.EncodeCounter(int64(term)))
 		b.Put([]byte(keyVoteTerm), kv.EncodeCounter(int64(term)))
-		b.Put([]byte(keyVoteFor), []byte(nobody))
+		b.Put([]byte(keyVoteFor), []byte(noNode))
 		if s == kv.Control {
 			b.Put([]byte(keyOutdated), []byte{1})
 		}

@@ -198,7 +198,7 @@ func TestNodeThatLostItsLogElectsNobody(t *testing.T) {
 			if err := c.refill("b", parts...); !errors.Is(err, context.DeadlineExceeded) {
 				t.Fatalf("a refill without the term of c: %v, want it to wait", err)
 			}
-			c.net.Cut(func(from, _ string) bool { return from == "a" })
+			c.net.Partition(func(from, _ string) bool { return from == "a" })
 			testutil.Must(t, c.start("c"))
 			testutil.Must(t, c.refill("b", parts...))
 			if got := c.testNode("b").Status()[0].Term; got < term {
@@ -207,7 +207,7 @@ func TestNodeThatLostItsLogElectsNobody(t *testing.T) {
 			if v, err := c.testNode("c").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
 				t.Fatalf("read %q, %v; want ErrUnavailable", v.Data, err)
 			}
-			c.net.Cut(nil)
+			c.net.Partition(nil)
 			c.awaitConvergence()
 			c.cutPower("a") // b votes again
 			c.awaitConvergence()
@@ -222,7 +222,7 @@ func TestNodeThatLostBothStoresFetchesEveryShard(t *testing.T) {
 		c.stop("b")
 		testutil.Must(t, c.disks["b"].RemoveAll("b/state"))
 		testutil.Must(t, c.disks["b"].MkdirAll("b/state.damaged", 0o700))
-		c.net.Cut(func(_, to string) bool { return to == "b" })
+		c.net.Partition(func(_, to string) bool { return to == "b" })
 		testutil.Must(t, c.refill("b", "state", "log"))
 		if c.testNode("b").Status()[0].Position == 0 {
 			t.Error("after Refill the shard is empty, want that of another node")
@@ -235,7 +235,7 @@ func TestSalvageTakesTheNewestReplicaOfEachShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, 1, "a", "b", "c")
 		time.Sleep(10 * time.Second) // until a leads shard 0, and b shard 1
-		c.net.Cut(func(from, to string) bool { return from == "a" && to == "c" || from == "b" && to == "a" })
+		c.net.Partition(func(from, to string) bool { return from == "a" && to == "c" || from == "b" && to == "a" })
 		testutil.Must(t, put(c.testNode("a"), 0, "k", "on a and b"))
 		testutil.Must(t, put(c.testNode("b"), 1, "k", "on b and c"))
 		c.cutPower("a", "b", "c")

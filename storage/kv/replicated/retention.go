@@ -82,7 +82,7 @@ func (st *Store) trimLogs() {
 	type plan struct{ first, needed, own uint64 }
 	plans := make([]plan, len(st.groups))
 	step := max(1, st.cfg.Kept/2) // fewer entries are not worth a write
-	for peer.Sleep(st.life, peer.UntilTick(2*st.cfg.Election)) {
+	for peer.Sleep(st.lifetime, peer.UntilTick(2*st.cfg.Election)) {
 		var backlog uint64
 		for s, g := range st.groups {
 			p, last := &plans[s], g.raft.LastIndex()

@@ -61,7 +61,7 @@ func replayNewest(
 ) error {
 	var all []salvagedLog
 	for _, log := range logs {
-		l := salvagedLog{logStore: &logStore{st: &Store{cfg: Config{Log: log}, life: ctx}, shard: s}}
+		l := salvagedLog{logStore: &logStore{st: &Store{cfg: Config{Log: log}, lifetime: ctx}, shard: s}}
 		index, err := l.LastIndex()
 		if err == nil {
 			l.first, err = l.FirstIndex()

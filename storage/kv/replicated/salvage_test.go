@@ -26,7 +26,7 @@ func emptyStore(t *testing.T) *local.Store {
 // index and term to the row "last".
 func logOfTerms(t *testing.T, terms ...uint64) *local.Store {
 	st := emptyStore(t)
-	log := &logStore{st: &Store{cfg: Config{Log: st}, life: t.Context()}}
+	log := &logStore{st: &Store{cfg: Config{Log: st}, lifetime: t.Context()}}
 	for i, term := range terms {
 		if term == 0 {
 			continue

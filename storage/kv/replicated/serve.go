@@ -68,13 +68,13 @@ func (g *group) deliver(rpc raft.RPC) (any, error) {
 	}
 	select {
 	case g.inbox <- rpc:
-	case <-g.st.life.Done():
+	case <-g.st.lifetime.Done():
 	}
 	select {
 	case r := <-response:
 		// If the node has failed, the vote or entries that the response acknowledges may not be stored.
 		return r.Response, errors.Join(r.Error, g.st.Err())
-	case <-g.st.life.Done():
+	case <-g.st.lifetime.Done():
 		return nil, g.st.Err()
 	}
 }

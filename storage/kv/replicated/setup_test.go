@@ -51,7 +51,7 @@ func (m *testNode) start(net *peertest.Network, fsys vfs.FS, id string, shards i
 		return errors.Join(err, c.State.Close())
 	}
 	if id == "a" && c.State.Position(0) == 0 && c.Log.Index(0) == 0 && m.refill == nil {
-		if err := replicated.Found(context.Background(), c.State, c.Log, id); err != nil {
+		if err := replicated.Bootstrap(context.Background(), c.State, c.Log, id); err != nil {
 			return err
 		}
 	}
@@ -145,7 +145,7 @@ func newCluster(t *testing.T, shards int, seed uint64, ids ...string) *cluster {
 		return rand.N(time.Millisecond) + time.Duration(c.lag.Load())
 	}
 	t.Cleanup(func() {
-		c.net.Cut(nil)
+		c.net.Partition(nil)
 		c.stop(c.ids()...)
 		time.Sleep(time.Minute) // for calls that get no response
 	})
@@ -255,7 +255,7 @@ func (c *cluster) cutPower(ids ...string) {
 }
 
 func (c *cluster) isolate(ids ...string) {
-	c.net.Cut(func(from, to string) bool { return slices.Contains(ids, from) || slices.Contains(ids, to) })
+	c.net.Partition(func(from, to string) bool { return slices.Contains(ids, from) || slices.Contains(ids, to) })
 }
 
 func (c *cluster) awaitConvergence() {

@@ -20,13 +20,13 @@ import (
 // A snapshot is only a record that the state is durable up to an entry. A node that needs a snapshot gets the leader's
 // current state. That state may be ahead of the record, and the node skips the entries in between.
 
-// Found bootstraps a cluster: the node with the given ID becomes the only voter of all shards, with the content of
-// state. log must be empty, and nobody may write to state meanwhile. If Found is interrupted, it can be repeated with
-// an empty log.
+// Bootstrap bootstraps a cluster: the node with the given ID becomes the only voter of all shards, with the content of
+// state. log must be empty, and nobody may write to state meanwhile. If Bootstrap is interrupted, it can be repeated
+// with an empty log.
 //
 // The logs begin with a snapshot, so every new node gets a snapshot, which includes the rows that state had before
 // there was a log.
-func Found(ctx context.Context, state, log *local.Store, id string) error {
+func Bootstrap(ctx context.Context, state, log *local.Store, id string) error {
 	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(id), Address: raft.ServerAddress(id)}}}
 	for s := range kv.Shard(state.Shards()) {
 		index := state.Position(s) + 2 // the Raft library would send entry 1 without checking what came before
@@ -91,7 +91,7 @@ func (s sink) Cancel() error { return nil }
 // Close syncs the state and then records the snapshot, after which the log may be truncated.
 func (s sink) Close() error {
 	l, index := s.log, s.meta.Index
-	if err := l.cutting.lock(l.st.life); err != nil {
+	if err := l.cutting.lock(l.st.lifetime); err != nil {
 		return err
 	}
 	defer l.cutting.unlock()
@@ -131,7 +131,7 @@ func (t transport) InstallSnapshot(
 			return err
 		}
 		request := t.request(opSnapshot).Bytes(text).Uint(t.st.cfg.State.Size(t.shard, nil, nil))
-		c, err := t.st.cfg.Node.Open(t.st.life, string(id), Method, request)
+		c, err := t.st.cfg.Node.Open(t.st.lifetime, string(id), Method, request)
 		if err != nil {
 			return err
 		}
@@ -187,7 +187,7 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 		return nil, err
 	}
 	size := d.Uint()
-	if err := g.importing.lock(g.st.life); err != nil {
+	if err := g.importing.lock(g.st.lifetime); err != nil {
 		return nil, err
 	}
 	defer g.importing.unlock()
@@ -200,7 +200,7 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 		return nil, err
 	}
 	if !has {
-		position, err := g.received.state(g.st.life, c, &g.st.cfg, g.shard, size)
+		position, err := g.received.importState(g.st.lifetime, c, &g.st.cfg, g.shard, size)
 		if err != nil {
 			return nil, err
 		}
@@ -224,9 +224,11 @@ type received struct {
 	done, size atomic.Uint64 // bytes of the snapshot that is arriving
 }
 
-// state imports what sendState sends, and returns its position. A state has only committed entries, so the import is
-// safe even if the leader has changed.
-func (r *received) state(ctx context.Context, c *peer.Conn, cfg *Config, s kv.Shard, size uint64) (uint64, error) {
+// importState imports what sendState sends, and returns its position. A state has only committed entries, so the import
+// is safe even if the leader has changed.
+func (r *received) importState(
+	ctx context.Context, c *peer.Conn, cfg *Config, s kv.Shard, size uint64,
+) (uint64, error) {
 	begun := time.Now()
 	r.size.Store(size)
 	defer func() { r.size.Store(0); r.done.Store(0) }()

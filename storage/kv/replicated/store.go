@@ -92,14 +92,14 @@ type Store struct {
 	followers  followers
 	batches    sync.Pool // holds *kv.Batch, for entries while they are applied
 
-	life  context.Context // ends when the store fails or is closed
-	end   context.CancelCauseFunc
-	tasks sync.WaitGroup
+	lifetime context.Context // ends when the store fails or is closed
+	end      context.CancelCauseFunc
+	tasks    sync.WaitGroup
 }
 
 var _ kv.Store = (*Store)(nil)
 
-// Open starts a node. A node with empty stores waits until the leaders add it; see [Found] for the first node.
+// Open starts a node. A node with empty stores waits until the leaders add it; see [Bootstrap] for the first node.
 func Open(cfg Config) (*Store, error) {
 	if cfg.State == nil || cfg.Log == nil || cfg.Node == nil || cfg.Log.Shards() != cfg.State.Shards() ||
 		cfg.Timeout <= 0 {
@@ -112,7 +112,7 @@ func Open(cfg Config) (*Store, error) {
 	st.heartbeats.next, st.heartbeats.last = make(map[string]*heartbeatBatch), make(map[string]*heartbeatBatch)
 	st.nodes.Store(new([]NodeInfo))
 	st.batches.New = func() any { return new(kv.Batch) }
-	st.life, st.end = context.WithCancelCause(context.Background())
+	st.lifetime, st.end = context.WithCancelCause(context.Background())
 	cfg.State.OnDamage(st.onDamage)
 	cfg.Log.OnDamage(st.onDamage)
 	for s := range kv.Shard(cfg.State.Shards()) {
@@ -137,10 +137,10 @@ func Open(cfg Config) (*Store, error) {
 
 // Err returns nil while the node works. Otherwise it returns kv.ErrClosed, or a kv.ErrFailed with the cause.
 func (st *Store) Err() error {
-	if st.life.Err() == nil {
+	if st.lifetime.Err() == nil {
 		return nil
 	}
-	return context.Cause(st.life)
+	return context.Cause(st.lifetime)
 }
 
 // fail stops the node in all groups: from then on the node neither sends, responds nor applies entries.

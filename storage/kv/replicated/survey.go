@@ -70,7 +70,7 @@ type replicaReport struct {
 	Applied  uint64       `json:"applied"`
 	Voters   []string     `json:"voters,omitempty"`
 	Outdated bool         `json:"outdated,omitempty"`
-	Deaf     bool         `json:"deaf,omitempty"` // the node hears no leader
+	NoLeader bool         `json:"deaf,omitempty"` // the node hears no leader
 	Received uint64       `json:"received,omitempty"`
 	Size     uint64       `json:"size,omitempty"`
 }
@@ -82,7 +82,7 @@ func (st *Store) report() []replicaReport {
 		*r = replicaReport{
 			State: ReplicaCurrent, Term: g.raft.CurrentTerm(), Applied: g.applied.Load(), Voters: g.voters(),
 			Outdated: g.outdated.Load(), Received: g.received.done.Load(), Size: g.received.size.Load(),
-			Deaf: leader == "" || leader != st.id && time.Since(g.raft.LastContact()) > 2*st.cfg.Election,
+			NoLeader: leader == "" || leader != st.id && time.Since(g.raft.LastContact()) > 2*st.cfg.Election,
 		}
 		switch {
 		case st.NeedsRefill():
@@ -164,7 +164,7 @@ func (g *group) health(ids []string, reports [][]replicaReport) (h ShardHealth) 
 		}
 		r := all[g.shard]
 		newest = max(newest, r.Applied)
-		if ids[i] == leader && !r.Deaf && r.State == ReplicaCurrent {
+		if ids[i] == leader && !r.NoLeader && r.State == ReplicaCurrent {
 			h.Leader = leader
 			if len(r.Voters) > 0 { // this node may be behind
 				voters = r.Voters
@@ -182,7 +182,7 @@ func (g *group) health(ids []string, reports [][]replicaReport) (h ShardHealth) 
 			r := reports[i][g.shard]
 			shown.State, shown.Outdated, shown.Behind = r.State, r.Outdated, newest-r.Applied
 			shown.Received, shown.Size = r.Received, max(r.Size, r.Received)
-			if r.State == ReplicaCurrent && (shown.Behind > maxBehind || r.Deaf && h.Leader != "") {
+			if r.State == ReplicaCurrent && (shown.Behind > maxBehind || r.NoLeader && h.Leader != "") {
 				shown.State = ReplicaCatchingUp
 			}
 		}

@@ -121,7 +121,7 @@ func (t transport) retry(id raft.ServerID, term uint64, send func() error) error
 			!slices.ContainsFunc(t.servers(), func(s raft.Server) bool { return s.ID == id }) {
 			return err
 		}
-		peer.Sleep(t.st.life, t.st.cfg.Election/5)
+		peer.Sleep(t.st.lifetime, t.st.cfg.Election/5)
 	}
 }
 
@@ -140,7 +140,7 @@ func (t transport) sendEntries(to string, req *raft.AppendEntriesRequest, resp *
 			m = appendEntry(m, e)
 			index, term = e.Index, e.Term
 		}
-		d := t.call(t.st.life, to, m)
+		d := t.call(t.st.lifetime, to, m)
 		*buf = m
 		if d.Err == nil {
 			t.st.encodings.Put(buf)
@@ -161,7 +161,7 @@ func (t transport) RequestVote(
 func (t transport) RequestPreVote(
 	id raft.ServerID, _ raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	if err := t.mayAsk(string(id)); errors.Is(err, errOutdated) {
+	if err := t.checkPreVote(string(id)); errors.Is(err, errOutdated) {
 		return t.requestAllPreVotes(req, resp)
 	} else if err != nil {
 		return err
@@ -182,7 +182,7 @@ func (t transport) callJSON(id raft.ServerID, op uint64, req, resp any) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(t.st.life, 2*t.st.cfg.Election)
+	ctx, cancel := context.WithTimeout(t.st.lifetime, 2*t.st.cfg.Election)
 	defer cancel()
 	d := t.call(ctx, string(id), t.request(op).Bytes(text))
 	if d.Err != nil {
@@ -203,7 +203,7 @@ func (g *group) progress(id string) (progress, error) {
 	if id == g.st.id {
 		return progress{g.raft.CurrentTerm(), g.applied.Load(), g.stalled()}, nil
 	}
-	ctx, cancel := context.WithTimeout(g.st.life, g.st.cfg.Election)
+	ctx, cancel := context.WithTimeout(g.st.lifetime, g.st.cfg.Election)
 	defer cancel()
 	d := g.call(ctx, id, g.request(opProgress))
 	p := decodeProgress(d)

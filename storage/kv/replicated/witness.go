@@ -41,23 +41,23 @@ func decodePositions(d *peer.Decoder) positions {
 
 // witnessed returns the positions that a node is known to have applied; none if the node has never reported any.
 func (st *Store) witnessed(id string) positions {
-	v, err := st.cfg.Log.Get(st.life, kv.Control, []byte(keyWitness+id))
+	v, err := st.cfg.Log.Get(st.lifetime, kv.Control, []byte(keyWitness+id))
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		st.fail(err)
 	}
 	return decodePositions(&peer.Decoder{Rest: v.Data})
 }
 
-// recall compares this node's logs with the positions that another node has seen it apply. Applied entries are never
-// truncated, so a shorter log means that this node is outdated.
-func (st *Store) recall(witness string, seen positions) {
+// detectOutdated compares this node's logs with the positions that another node has seen it apply. Applied entries are
+// never truncated, so a shorter log means that this node is outdated.
+func (st *Store) detectOutdated(witness string, seen positions) {
 	for s, g := range st.groups[:min(len(seen), len(st.groups))] {
 		have := max(g.raft.LastIndex(), g.applied.Load())
 		if have >= seen[s] {
 			continue
 		}
 		st.recalling.Lock()
-		g.owed.Store(max(g.owed.Load(), seen[s]))
+		g.requiredPosition.Store(max(g.requiredPosition.Load(), seen[s]))
 		if !st.marked {
 			st.cfg.Logger.Error("this node was started from an older copy of its data directory; "+
 				"it does not vote until it has caught up",
@@ -102,15 +102,15 @@ func (st *Store) unmarkOutdated() {
 	}
 }
 
-// remind exchanges with another node the positions that each has seen the other apply. It returns what the other node
-// has applied, and whether that node is outdated in this shard. The exchange is piggybacked on opProgress.
-func (g *group) remind(id string) (applied positions, outdated bool, err error) {
-	ctx, cancel := context.WithTimeout(g.st.life, 2*g.st.cfg.Election)
+// exchangePositions exchanges with another node the positions that each has seen the other apply. It returns what the
+// other node has applied, and whether that node is outdated in this shard. The exchange is piggybacked on opProgress.
+func (g *group) exchangePositions(id string) (applied positions, outdated bool, err error) {
+	ctx, cancel := context.WithTimeout(g.st.lifetime, 2*g.st.cfg.Election)
 	defer cancel()
 	d := g.call(ctx, id, g.st.witnessed(id).append(g.request(opProgress)))
 	decodeProgress(d)
 	if len(d.Rest) > 0 {
-		g.st.recall(id, decodePositions(d))
+		g.st.detectOutdated(id, decodePositions(d))
 		applied, outdated = decodePositions(d), d.Bool()
 		g.st.followers.observe(id, decodePositions(d))
 	}
@@ -122,7 +122,7 @@ func (g *group) serveProgress(caller string, d *peer.Decoder) ([]byte, error) {
 	if len(d.Rest) == 0 {
 		return m, nil
 	}
-	g.st.recall(caller, decodePositions(d))
+	g.st.detectOutdated(caller, decodePositions(d))
 	m = g.st.witnessed(caller).append(m)
 	return g.st.needs().append(g.st.applied().append(m).Bool(g.outdated.Load())), errors.Join(d.Err, g.st.Err())
 }
@@ -134,16 +134,16 @@ func (st *Store) applied() (p positions) {
 	return p
 }
 
-// mayAsk returns nil if this node may ask another node for its pre-vote. Pre-votes are skipped only in a leadership
-// transfer, in which the leader first gives the candidate its log. If there are only two voters, each has all commits,
-// so the vote of an outdated voter does no harm.
-func (g *group) mayAsk(id string) error {
+// checkPreVote returns nil if this node may ask another node for its pre-vote. Pre-votes are skipped only in a
+// leadership transfer, in which the leader first gives the candidate its log. If there are only two voters, each has
+// all commits, so the vote of an outdated voter does no harm.
+func (g *group) checkPreVote(id string) error {
 	select {
 	case <-g.st.opened:
 	default:
 		return errNotLeader
 	}
-	_, outdated, err := g.remind(id)
+	_, outdated, err := g.exchangePositions(id)
 	if g.outdated.Load() || outdated && len(g.voters()) > 2 {
 		return errOutdated
 	}
@@ -158,11 +158,12 @@ func (t transport) requestAllPreVotes(req *raft.RequestPreVoteRequest, resp *raf
 		if id == t.st.id {
 			continue
 		}
-		if _, _, err := t.remind(id); err != nil {
+		if _, _, err := t.exchangePositions(id); err != nil {
 			return err
 		}
 		seen := t.st.witnessed(id)
-		if req.LastLogIndex < t.owed.Load() || int(t.shard) < len(seen) && req.LastLogIndex < seen[t.shard] {
+		if req.LastLogIndex < t.requiredPosition.Load() || int(t.shard) < len(seen) &&
+			req.LastLogIndex < seen[t.shard] {
 			return errOutdated
 		}
 		if err := t.callJSON(raft.ServerID(id), opPreVote, req, resp); err != nil || !resp.Granted {
@@ -175,12 +176,12 @@ func (t transport) requestAllPreVotes(req *raft.RequestPreVoteRequest, resp *raf
 // witness records how far the other nodes have applied their logs, and notices when this node is no longer outdated.
 func (st *Store) witness() {
 	control := st.groups[kv.Control]
-	for peer.Sleep(st.life, peer.UntilTick(2*st.cfg.Election)) {
+	for peer.Sleep(st.lifetime, peer.UntilTick(2*st.cfg.Election)) {
 		var all sync.WaitGroup
 		for _, s := range control.servers() {
 			if id := string(s.ID); id != st.id {
 				all.Go(func() {
-					if applied, _, err := control.remind(id); err == nil {
+					if applied, _, err := control.exchangePositions(id); err == nil {
 						st.record(id, applied)
 					}
 				})
@@ -189,7 +190,9 @@ func (st *Store) witness() {
 		for _, g := range st.groups {
 			if g.outdated.Load() {
 				// a vote depends on the log, and the state may be ahead of the log
-				all.Go(func() { g.outdated.Store(g.catchUp(st.life) != nil || g.applied.Load() > g.raft.LastIndex()) })
+				all.Go(func() {
+					g.outdated.Store(g.catchUp(st.lifetime) != nil || g.applied.Load() > g.raft.LastIndex())
+				})
 			}
 		}
 		all.Wait()
@@ -206,6 +209,6 @@ func (st *Store) record(id string, applied positions) {
 	if len(applied) > 0 && !slices.Equal(applied, before) {
 		b := new(kv.Batch)
 		b.Put([]byte(keyWitness+id), applied.append(nil))
-		_, _ = st.cfg.Log.Commit(st.life, kv.Control, b) // the next round retries
+		_, _ = st.cfg.Log.Commit(st.lifetime, kv.Control, b) // the next round retries
 	}
 }

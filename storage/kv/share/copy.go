@@ -41,8 +41,8 @@ const (
 	Passed                 // the row is broadcast: watchers get it, and the Copy does not keep it
 )
 
-// sumOf returns the hash that identifies a version of a row. The function is part of the protocol between nodes.
-func sumOf(key []byte, v kv.Value) uint64 {
+// rowHash returns the hash that identifies a version of a row. The function is part of the protocol between nodes.
+func rowHash(key []byte, v kv.Value) uint64 {
 	return xxh3.HashSeed(v.Data, xxh3.HashSeed(key, uint64(v.Revision)))
 }
 
@@ -102,7 +102,7 @@ func (c *Copy) eachSum(relist string, f func(key []byte, sum uint64)) {
 	var buf []byte
 	for key, v := range c.rows.Ascend(btreemap.Min[string](), btreemap.Max[string]()) {
 		buf = append(buf[:0], key...)
-		f(buf, sumOf(buf, v))
+		f(buf, rowHash(buf, v))
 	}
 	for key, sum := range c.unkept.all() {
 		if relist != "" && hasPrefix(key, relist) {
@@ -202,7 +202,7 @@ func (c *Copy) put(key []byte, change Change) bool {
 	}
 	sum := c.unkept.at(c.unkept.insert(key))
 	before := *sum
-	*sum = sumOf(key, change.Value)
+	*sum = rowHash(key, change.Value)
 	return *sum != before
 }
 
@@ -267,17 +267,17 @@ func (c *Copy) Watch(life context.Context, from kv.Index, passed bool) (kv.Watch
 		return nil, kv.ErrCompacted
 	}
 	w := &watcher{copy: c, at: from, passed: passed}
-	w.life, w.close = context.WithCancel(life)
+	w.lifetime, w.close = context.WithCancel(life)
 	c.watchers = append(c.watchers, w)
 	return w, nil
 }
 
 type watcher struct {
-	copy   *Copy
-	at     kv.Index // guarded by copy.mu
-	passed bool
-	life   context.Context
-	close  context.CancelFunc
+	copy     *Copy
+	at       kv.Index // guarded by copy.mu
+	passed   bool
+	lifetime context.Context
+	close    context.CancelFunc
 }
 
 func (w *watcher) Close() {
@@ -289,7 +289,7 @@ func (w *watcher) Close() {
 
 func (w *watcher) Next(ctx context.Context) (kv.Event, error) {
 	for ctx.Err() == nil {
-		if w.life.Err() != nil {
+		if w.lifetime.Err() != nil {
 			return kv.Event{}, kv.ErrClosed
 		}
 		ev, moved, err := w.take()
@@ -299,7 +299,7 @@ func (w *watcher) Next(ctx context.Context) (kv.Event, error) {
 		select {
 		case <-moved:
 		case <-ctx.Done():
-		case <-w.life.Done():
+		case <-w.lifetime.Done():
 		}
 	}
 	return kv.Event{}, ctx.Err()

@@ -30,7 +30,7 @@ func topicEntry(topic string, kind byte) string {
 
 // row is a graph's entry for a row. Its slices are never modified.
 type row struct {
-	sum      uint64 // see sumOf; 0 if the row does not exist, or was not read
+	sum      uint64 // see rowHash; 0 if the row does not exist, or was not read
 	summary  []byte
 	declared []byte       // the arrows that this row declares; see encodeArrows
 	in       []membership // sorted by topic
@@ -77,8 +77,8 @@ func (r row) with(a arrow, n int) row {
 	return r
 }
 
-// eachOfEither pairs the memberships of two sorted lists by their topics. A missing partner is the zero value.
-func eachOfEither(a, b []membership) iter.Seq[[2]membership] {
+// joinByTopic pairs the memberships of two sorted lists by their topics. A missing partner is the zero value.
+func joinByTopic(a, b []membership) iter.Seq[[2]membership] {
 	return func(yield func([2]membership) bool) {
 		for len(a)+len(b) > 0 {
 			var pair [2]membership
@@ -101,7 +101,7 @@ func (r row) asMember(key string, kind Kind) []byte {
 	case Removed:
 		return nil
 	case Summarized:
-		r.sum = sumOf([]byte(key), kv.Value{Data: r.summary})
+		r.sum = rowHash([]byte(key), kv.Value{Data: r.summary})
 	}
 	return binary.AppendUvarint(append(make([]byte, 0, 1+binary.MaxVarintLen64), byte(kind)), r.sum)
 }
@@ -167,24 +167,24 @@ const cachedLen, cachedOverhead = 8 << 20, 256
 
 // rowCache holds the rows that were used lately.
 type rowCache struct {
-	young, old map[string]row
-	bytes      int // total size of young
+	recent, old map[string]row
+	bytes       int // total size of young
 }
 
 func (c *rowCache) put(key string, r row, size int) {
-	if c.young == nil || c.bytes > cachedLen {
-		*c = rowCache{young: make(map[string]row, len(c.young)), old: c.young}
+	if c.recent == nil || c.bytes > cachedLen {
+		*c = rowCache{recent: make(map[string]row, len(c.recent)), old: c.recent}
 	}
-	before := len(c.young)
-	c.young[key] = r
-	if len(c.young) > before {
+	before := len(c.recent)
+	c.recent[key] = r
+	if len(c.recent) > before {
 		c.bytes += cachedOverhead + len(key) + size
 	}
 }
 
 // row returns the graph's entry for key, or the zero row if no routing declaration mentions it.
 func (g *graph) row(key string) row {
-	r, ok := g.rows.young[key]
+	r, ok := g.rows.recent[key]
 	if !ok {
 		r, ok = g.rows.old[key]
 	}

@@ -21,7 +21,7 @@ type graph struct {
 	leave    func(node, topic string) // see Router.OnLeave
 	topics   map[string]*topic        // only those that have sessions
 	recent   recentValues
-	passed   passedRows
+	passed   broadcastRows
 	sessions map[string]*session // keyed by node
 	routes   Routes              // scratch of set
 }
@@ -55,28 +55,28 @@ const recentLen = 8 << 20
 // recentValues caches the values of the latest commits by row hash, so that most deltas read nothing from the metadata
 // store.
 type recentValues struct {
-	young, old map[uint64]kv.Value
-	bytes      int // total size of the commits in young
+	recent, old map[uint64]kv.Value
+	bytes       int // total size of the commits in young
 }
 
 func (c *recentValues) get(sum uint64) (kv.Value, bool) {
-	v, ok := c.young[sum]
+	v, ok := c.recent[sum]
 	if !ok {
 		v, ok = c.old[sum]
 	}
 	return v, ok
 }
 
-// maxPassed is the number of keys at which passedRows restarts, and the number of commits that it looks back.
+// maxPassed is the number of keys at which broadcastRows restarts, and the number of commits that it looks back.
 const maxPassed = 4096
 
-// passedRows holds the keys of the broadcast rows that have changed after the commit floor.
-type passedRows struct {
+// broadcastRows holds the keys of the broadcast rows that have changed after the commit floor.
+type broadcastRows struct {
 	floor   kv.Index
 	changed map[string]kv.Index // the last change
 }
 
-func (p *passedRows) note(key string, index kv.Index) {
+func (p *broadcastRows) record(key string, index kv.Index) {
 	if p.changed == nil {
 		p.changed = map[string]kv.Index{}
 	}
@@ -84,11 +84,11 @@ func (p *passedRows) note(key string, index kv.Index) {
 }
 
 func (g *graph) apply(ev kv.Event) {
-	if c := &g.recent; c.young == nil || c.bytes > recentLen {
-		*c = recentValues{young: map[uint64]kv.Value{}, old: c.young}
+	if c := &g.recent; c.recent == nil || c.bytes > recentLen {
+		*c = recentValues{recent: map[uint64]kv.Value{}, old: c.recent}
 	}
 	if len(g.passed.changed) > maxPassed {
-		g.passed = passedRows{floor: g.index}
+		g.passed = broadcastRows{floor: g.index}
 	}
 	g.index, g.recent.bytes = ev.Index, g.recent.bytes+sizeOf(ev)
 	for _, key := range ev.Deletes {
@@ -97,7 +97,7 @@ func (g *graph) apply(ev kv.Event) {
 	for _, p := range ev.Puts {
 		v := kv.Value{Data: p.Value, Revision: ev.Index}
 		if sum := g.set(p.Key, v); sum != 0 {
-			g.recent.young[sum] = v
+			g.recent.recent[sum] = v
 		}
 	}
 	g.table.Advance(ev.Index)
@@ -111,8 +111,8 @@ func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 		return 0
 	}
 	name := string(key)
-	if rule.passed {
-		g.passed.note(name, g.index)
+	if rule.broadcast {
+		g.passed.record(name, g.index)
 		for _, s := range g.sessions {
 			s.mark(name)
 			s.schedule(len(g.sessions))
@@ -120,7 +120,7 @@ func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 		return 0
 	}
 	if v.Revision != 0 {
-		sum = sumOf(key, v)
+		sum = rowHash(key, v)
 	}
 	if rule.ByNode {
 		before, after := rowByNode(rule, name), row{}
@@ -134,7 +134,7 @@ func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 	routes := &g.routes
 	*routes = Routes{key: name, arrows: routes.arrows[:0]}
 	if v.Revision != 0 && rule.Route(key, v.Data, routes) != nil {
-		routes.Add(key, Everybody)
+		routes.Add(key, AllNodes)
 	}
 	before := g.row(name)
 	if len(routes.arrows)+len(routes.Summary) == 0 && before.empty() {
@@ -170,7 +170,7 @@ func (g *graph) count(declarer *row, arrows []arrow, n int) {
 // updateTopics notifies the affected topics and sessions that a row has changed. written means that its value changed.
 func (g *graph) updateTopics(key string, before, after row, written bool) {
 	newSummary := !bytes.Equal(before.summary, after.summary)
-	for in := range eachOfEither(before.in, after.in) {
+	for in := range joinByTopic(before.in, after.in) {
 		was, is := before.kindBy(in[0]), after.kindBy(in[1])
 		if was == is && !(is == Held && written) && !(is == Summarized && newSummary) {
 			continue

@@ -22,13 +22,13 @@ func TestFewNodesResumeAtATime(t *testing.T) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			defer cancel()
-			if err := r.AwaitTurn(ctx, node); !errors.Is(err, want) {
+			if err := r.AwaitResumeSlot(ctx, node); !errors.Is(err, want) {
 				t.Fatalf("the node %s got %q, want %q", node, err, want)
 			}
 		}
 		ask("0", ErrQueued) // until the rows are read
 		testutil.Must(t, r.list(t.Context(), derived.Open(r.store, "test", "")))
-		for n := range 2 * maxTurns { // a second call takes no further turn
+		for n := range 2 * maxResuming { // a second call takes no further turn
 			ask(fmt.Sprint(n/2), ErrNoSession)
 		}
 		ask("first", ErrQueued)
@@ -36,7 +36,7 @@ func TestFewNodesResumeAtATime(t *testing.T) {
 		testutil.MustGet(r.Resume(t.Context(), "0", 0, nil))(t)
 		ask("second", ErrQueued)
 		ask("first", ErrNoSession)
-		time.Sleep(turnTimeout) // the other nodes have died
+		time.Sleep(slotTimeout) // the other nodes have died
 		ask("second", ErrNoSession)
 	})
 }

@@ -35,11 +35,11 @@ type Router struct {
 	// Busy, if it is set before Run, pauses the Router while it returns true, within ten seconds after Need.
 	Busy func() bool
 
-	store   kv.Store
-	rules   Rules
-	resumes chan struct{} // holds a value for each call of Resume in progress
-	turns   queue
-	leaves  atomic.Pointer[func(node, topic string)] // see OnLeave
+	store    kv.Store
+	rules    Rules
+	resumes  chan struct{} // holds a value for each call of Resume in progress
+	resuming queue
+	leaves   atomic.Pointer[func(node, topic string)] // see OnLeave
 
 	need     sync.Once
 	needed   chan struct{} // closed by Need
@@ -97,7 +97,7 @@ func (r *Router) Run(ctx context.Context, log *slog.Logger) {
 		}
 		return err
 	}
-	table.Follow(ctx, &kv.Subscription{Store: r.store, Logger: log, List: list, Apply: r.apply})
+	table.Subscribe(ctx, &kv.Subscription{Store: r.store, Logger: log, List: list, Apply: r.apply})
 }
 
 func (r *Router) pause() {
@@ -316,7 +316,7 @@ func (r *Router) issue(s *session, changes []Change) (Delta, error) {
 // Resume begins a new session. It returns the rows missing from a Copy whose row hashes are sums. after is the Copy's
 // commit index, which the replica must have reached. Resume reads only those rows from the replica.
 func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums []uint64) (Delta, error) {
-	defer r.turns.end(node)
+	defer r.resuming.end(node)
 	if err := r.Load(ctx); err != nil {
 		return Delta{}, err
 	}
@@ -336,12 +336,12 @@ func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums [
 		s := r.graph.begin(node)
 		s.token = 1
 		r.graph.markMissing(s, stale)
-		missed = !r.markPassed(ctx, s, after)
+		missed = !r.markBroadcast(ctx, s, after)
 		return s
 	})
 	d.Missed = missed
 	d.Changes = slices.DeleteFunc(d.Changes, func(c Change) bool { // the graph lacks the hashes of some rows
-		sum := sumOf([]byte(c.Key), c.Value)
+		sum := rowHash([]byte(c.Key), c.Value)
 		known := stale[sum]
 		delete(stale, sum)
 		return known || c.Kind == Removed && r.rules.Covers(c.Key)
@@ -354,15 +354,15 @@ func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums [
 	return d, err
 }
 
-// markPassed marks the broadcast rows that have changed after a commit, and reports whether it knows all of them.
+// markBroadcast marks the broadcast rows that have changed after a commit, and reports whether it knows all of them.
 // The caller holds r.mu.
-func (r *Router) markPassed(ctx context.Context, s *session, after kv.Index) bool {
+func (r *Router) markBroadcast(ctx context.Context, s *session, after kv.Index) bool {
 	p := &r.graph.passed
 	unnamed := false
 	note := func(key, end []byte, index kv.Index) {
 		unnamed = unnamed || end != nil
-		if rule := find(r.rules, key); rule != nil && rule.passed {
-			p.note(string(key), index)
+		if rule := find(r.rules, key); rule != nil && rule.broadcast {
+			p.record(string(key), index)
 		}
 	}
 	if after == 0 || after+maxPassed < p.floor {

@@ -1,7 +1,7 @@
 // Package share replicates to each compute-only node only the control shard rows that concern that node: its share.
 //
 // A [Rule] lets a row put itself or other rows into topics, and link topics. The share of a node is the rows of all
-// topics that can be reached from [Everybody] and from the topic of the node. A [Router] on a node with a replica knows
+// topics that can be reached from [AllNodes] and from the topic of the node. A [Router] on a node with a replica knows
 // these topics, and makes a [Delta] for the [Copy] of each node.
 //
 // # Guarantees
@@ -26,8 +26,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
-// Everybody is the topic that all nodes get.
-const Everybody = "*"
+// AllNodes is the topic that all nodes get.
+const AllNodes = "*"
 
 // Node returns the topic that only one node gets. The empty id gives the empty topic, which Routes ignores.
 func Node(id string) string { return Topic("node", id) }
@@ -44,7 +44,7 @@ func Topic(kind, id string) string {
 type Rule struct {
 	Prefix string
 	// Route declares a row's topics and links. It must depend only on the row and on Settings. Without Route or ByNode,
-	// rows reach no node. A row for which Route fails goes to Everybody, so that no node mistakes an unreadable row for
+	// rows reach no node. A row for which Route fails goes to AllNodes, so that no node mistakes an unreadable row for
 	// an absent one.
 	Route func(key, value []byte, to *Routes) error
 	// Settings describes the configuration on which Route depends, if there is any.
@@ -56,11 +56,11 @@ type Rule struct {
 	// share, and in no other. Route must be nil.
 	ByNode bool
 
-	passed bool
+	broadcast bool
 }
 
 // routed reports whether any node can get the rows of the rule.
-func (r *Rule) routed() bool { return r.Route != nil || r.ByNode || r.passed }
+func (r *Rule) routed() bool { return r.Route != nil || r.ByNode || r.broadcast }
 
 // Rules are all rules of a cluster. No prefix may begin with another, except that a rule from [Withheld] may
 // precede a rule with a shorter prefix.
@@ -70,7 +70,7 @@ type Rules []Rule
 // rows lists them with View.
 func Broadcast(prefixes ...string) (all Rules) {
 	for _, prefix := range prefixes {
-		all = append(all, Rule{Prefix: prefix, passed: true})
+		all = append(all, Rule{Prefix: prefix, broadcast: true})
 	}
 	return all
 }
@@ -102,15 +102,15 @@ func (all Rules) routedRanges() (ranges []kv.ScanOptions) {
 // [Broadcast] rule. A node then receives only the rows in its own share.
 func (all Rules) Covers(prefix string) bool {
 	if rule := find(all, prefix); rule != nil {
-		return !rule.passed
+		return !rule.broadcast
 	}
-	return !slices.ContainsFunc(all, func(rule Rule) bool { return rule.passed && hasPrefix(rule.Prefix, prefix) })
+	return !slices.ContainsFunc(all, func(rule Rule) bool { return rule.broadcast && hasPrefix(rule.Prefix, prefix) })
 }
 
 // Keeps reports whether a Copy keeps the value of a row that is in its share.
 func (all Rules) Keeps(key []byte) bool {
 	rule := find(all, key)
-	return rule == nil || !rule.Transient && !rule.passed
+	return rule == nil || !rule.Transient && !rule.broadcast
 }
 
 // Own returns the per-node prefix of key if a ByNode rule assigns the key to node, and otherwise nil. The node's share
@@ -166,8 +166,8 @@ func (r *Routes) add(key []byte, topics []string, kind Kind) {
 // Link makes every subscriber of the first topic a subscriber of the other topics too.
 func (r *Routes) Link(from string, topics ...string) { r.link(from, topics, linked) }
 
-// Cut suspends the links from one topic to others, whichever rows declare those links.
-func (r *Routes) Cut(from string, topics ...string) { r.link(from, topics, cut) }
+// Suspend suspends the links from one topic to others, whichever rows declare those links.
+func (r *Routes) Suspend(from string, topics ...string) { r.link(from, topics, cut) }
 
 func (r *Routes) link(from string, topics []string, kind Kind) {
 	for _, name := range topics {

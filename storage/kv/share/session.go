@@ -92,7 +92,7 @@ func (g *graph) relink(s *session) {
 			}
 		}
 	}
-	visit(Everybody)
+	visit(AllNodes)
 	visit(Node(s.node))
 	g.subscribe(s, reached)
 }

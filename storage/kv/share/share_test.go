@@ -38,7 +38,7 @@ func route(_, value []byte, to *Routes) error {
 		case "link":
 			to.Link(f[1], f[2])
 		case "cut":
-			to.Cut(f[1], f[2])
+			to.Suspend(f[1], f[2])
 		}
 	}
 	return nil
@@ -64,11 +64,11 @@ func rowsOf(t *testing.T, v kv.View) map[string]string {
 	return all
 }
 
-var topics = []string{Everybody, Node("0"), Node("1"), "a", "b", "c", "d", "e"}
+var topics = []string{AllNodes, Node("0"), Node("1"), "a", "b", "c", "d", "e"}
 
 // shareOf finds the share of a node by searching the text of all rows.
 func shareOf(node string, rows map[string]string) map[string]string {
-	text, reached := fmt.Sprint(rows), map[string]bool{Everybody: true, Node(node): true}
+	text, reached := fmt.Sprint(rows), map[string]bool{AllNodes: true, Node(node): true}
 	declared := func(verb, target string) (found bool) {
 		for topic := range reached {
 			found = found || strings.Contains(text, verb+","+topic+","+target) &&

@@ -143,7 +143,7 @@ func (f *filler) clean() error {
 // errVanished means that a file was removed while it was being copied.
 var errVanished = errors.New("the file was removed")
 
-func ofSource(err error) error {
+func sourceError(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return errVanished
 	}
@@ -179,14 +179,14 @@ func (f *filler) visit(ctx context.Context, name, to string, changed, seen map[s
 	}
 	info, err := f.m.Stat(name)
 	if err = cmp.Or(ctx.Err(), err); err != nil {
-		return ofSource(err)
+		return sourceError(err)
 	}
 	f.have[to] = info.IsDir()
 	if !info.IsDir() {
 		return f.copyFile(name, to, info.Size())
 	}
 	names, err := f.m.List(name)
-	if err = cmp.Or(ofSource(err), f.r.within(func() error { return f.m.FS.MkdirAll(to, 0o700) })); err != nil {
+	if err = cmp.Or(sourceError(err), f.r.within(func() error { return f.m.FS.MkdirAll(to, 0o700) })); err != nil {
 		return err
 	}
 	for _, base := range names {
@@ -202,7 +202,7 @@ var errDiffers = errors.New("the files differ")
 
 // copyFile links the replica's old file if that has the right content, and copies the file otherwise.
 func (f *filler) copyFile(name, to string, size int64) error {
-	fsys, old := f.m.FS, f.m.in(f.r, name)
+	fsys, old := f.m.FS, f.m.pathIn(f.r, name)
 	theirs := make([]byte, min(size, chunk))
 	err := f.stream(name, size, func() (vfs.File, error) {
 		if info, err := fsys.Stat(old); err != nil || info.Size() != size || size == 0 {
@@ -247,7 +247,7 @@ func (f *filler) stream(
 	defer source.Close()
 	for off := int64(0); off < size && err == nil; off += chunk {
 		n, failure := source.ReadAt(f.buffer[:min(chunk, size-off)], off)
-		if err = ofSource(failure); err == nil || errors.Is(err, io.EOF) {
+		if err = sourceError(failure); err == nil || errors.Is(err, io.EOF) {
 			err = f.r.within(func() error { return use(c, f.buffer[:n], off) })
 		}
 	}

@@ -25,11 +25,11 @@ func (m *FS) newFile(name string, open func(string) (vfs.File, error)) *file {
 	return f
 }
 
-// in returns the file's handle in replica r, opening it if necessary.
-func (f *file) in(r *replica) (vfs.File, error) {
+// handleIn returns the file's handle in replica r, opening it if necessary.
+func (f *file) handleIn(r *replica) (vfs.File, error) {
 	return handle(r, f, func() (vfs.File, error) {
 		if name := *f.name.Load(); name != "" {
-			return f.open(f.m.in(r, name))
+			return f.open(f.m.pathIn(r, name))
 		}
 		return nil, fs.ErrNotExist
 	})
@@ -38,7 +38,7 @@ func (f *file) in(r *replica) (vfs.File, error) {
 // all applies change to the file in every live replica; see FS.all. The caller must hold FS.gate.
 func (f *file) all(repeatable bool, change func(vfs.File) error) error {
 	return f.m.all(repeatable, func(r *replica) error {
-		c, err := f.in(r)
+		c, err := f.handleIn(r)
 		if err == nil {
 			return change(c)
 		} else if *f.name.Load() == "" { // removed before the replica was attached
@@ -61,7 +61,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 		p = bytes.Clone(p) // a write that hangs outlives this call
 	}
 	err := f.all(true, func(c vfs.File) error { _, err := c.WriteAt(p, off); return err })
-	f.m.note(*f.name.Load())
+	f.m.markChanged(*f.name.Load())
 	if err != nil {
 		return 0, err
 	}
@@ -87,11 +87,11 @@ func (f *file) Preallocate(off, n int64) error {
 	return f.flush(func(c vfs.File) error { _ = c.Preallocate(off, n); return nil })
 }
 
-// ifAlone calls use if there is one replica, so that a store without a mirror keeps its hints to the kernel.
-func (f *file) ifAlone(use func(vfs.File)) {
+// ifSingleReplica calls use if there is one replica, so that a store without a mirror keeps its hints to the kernel.
+func (f *file) ifSingleReplica(use func(vfs.File)) {
 	if live := f.m.state.Load().live; len(live) == 1 {
 		_ = live[0].call(func(r *replica) error {
-			c, err := f.in(r)
+			c, err := f.handleIn(r)
 			if err == nil {
 				use(c)
 			}
@@ -101,19 +101,19 @@ func (f *file) ifAlone(use func(vfs.File)) {
 }
 
 func (f *file) Prefetch(off, n int64) (err error) {
-	f.ifAlone(func(c vfs.File) { err = c.Prefetch(off, n) })
+	f.ifSingleReplica(func(c vfs.File) { err = c.Prefetch(off, n) })
 	return err
 }
 
 func (f *file) Fd() uintptr {
 	fd := vfs.InvalidFd
-	f.ifAlone(func(c vfs.File) { fd = c.Fd() })
+	f.ifSingleReplica(func(c vfs.File) { fd = c.Fd() })
 	return fd
 }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	got, err := first(f.m, func(r *replica, alone bool) ([]byte, error) {
-		c, err := f.in(r)
+		c, err := f.handleIn(r)
 		if err != nil {
 			return nil, err
 		}
@@ -144,7 +144,7 @@ func (f *file) Read(p []byte) (int, error) {
 
 func (f *file) Stat() (vfs.FileInfo, error) {
 	return first(f.m, func(r *replica, _ bool) (vfs.FileInfo, error) {
-		c, err := f.in(r)
+		c, err := f.handleIn(r)
 		if err != nil {
 			return nil, err
 		}
@@ -160,7 +160,7 @@ func (f *file) Close() error {
 	s := f.m.state.Load()
 	for i, err := range s.each(func(r *replica) error { r.release(f); return nil }) {
 		if err != nil {
-			_ = f.m.leaveOut(map[*replica]error{s.live[i]: err}, true)
+			_ = f.m.exclude(map[*replica]error{s.live[i]: err}, true)
 		}
 	}
 	return nil

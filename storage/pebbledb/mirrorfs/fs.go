@@ -21,11 +21,11 @@ func (m *FS) inside(name string) bool {
 	return slices.ContainsFunc(m.parts, func(part string) bool { return below(name, m.root+part) })
 }
 
-// in translates a path in the mirror to the corresponding path in replica r.
-func (m *FS) in(r *replica, name string) string { return r.dir + name[len(m.root):] }
+// pathIn translates a path in the mirror to the corresponding path in replica r.
+func (m *FS) pathIn(r *replica, name string) string { return r.dir + name[len(m.root):] }
 
-// note records for Attach that a file has changed.
-func (m *FS) note(name string) {
+// markChanged records for Attach that a file has changed.
+func (m *FS) markChanged(name string) {
 	m.names.Lock()
 	defer m.names.Unlock()
 	if m.changed != nil {
@@ -52,7 +52,7 @@ func (m *FS) change(from, to string, f func(*replica) error) error {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	err := m.all(false, f)
-	m.note(to)
+	m.markChanged(to)
 	if err == nil && from != "" {
 		m.moved(from, to)
 	}
@@ -65,7 +65,7 @@ func (m *FS) openWriter(name string, repeatable bool, open func(*replica) (vfs.F
 	})
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	defer m.note(name)
+	defer m.markChanged(name)
 	if err := m.all(repeatable, func(r *replica) error {
 		_, err := handle(r, f, func() (vfs.File, error) { return open(r) })
 		return err
@@ -84,7 +84,7 @@ func (m *FS) openReader(name string, open func(path string) (vfs.File, error)) (
 		return open(name)
 	}
 	f := m.newFile(name, open)
-	if _, err := first(m, func(r *replica, _ bool) (vfs.File, error) { return f.in(r) }); err != nil {
+	if _, err := first(m, func(r *replica, _ bool) (vfs.File, error) { return f.handleIn(r) }); err != nil {
 		return nil, err
 	}
 	return f, nil
@@ -108,7 +108,7 @@ func (m *FS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if !m.inside(name) {
 		return m.FS.Create(name, c)
 	}
-	return m.openWriter(name, true, func(r *replica) (vfs.File, error) { return m.FS.Create(m.in(r, name), c) })
+	return m.openWriter(name, true, func(r *replica) (vfs.File, error) { return m.FS.Create(m.pathIn(r, name), c) })
 }
 
 // OpenReadWrite implements vfs.FS.
@@ -117,7 +117,7 @@ func (m *FS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOp
 		return m.FS.OpenReadWrite(name, c, o...)
 	}
 	return m.openWriter(name, true,
-		func(r *replica) (vfs.File, error) { return m.FS.OpenReadWrite(m.in(r, name), c, o...) })
+		func(r *replica) (vfs.File, error) { return m.FS.OpenReadWrite(m.pathIn(r, name), c, o...) })
 }
 
 // ReuseForWrite implements vfs.FS, for names that are both inside or both outside the mirror.
@@ -126,14 +126,14 @@ func (m *FS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, 
 		return m.FS.ReuseForWrite(from, to, c)
 	}
 	return m.openWriter(to, false,
-		func(r *replica) (vfs.File, error) { return m.FS.ReuseForWrite(m.in(r, from), m.in(r, to), c) })
+		func(r *replica) (vfs.File, error) { return m.FS.ReuseForWrite(m.pathIn(r, from), m.pathIn(r, to), c) })
 }
 
 // Link implements vfs.FS.
 func (m *FS) Link(from, to string) error {
 	switch {
 	case m.inside(from) && m.inside(to):
-		return m.change("", to, func(r *replica) error { return m.FS.Link(m.in(r, from), m.in(r, to)) })
+		return m.change("", to, func(r *replica) error { return m.FS.Link(m.pathIn(r, from), m.pathIn(r, to)) })
 	case m.inside(to): // a link would reach only the replica on the same disk
 		return vfs.Copy(m, from, to)
 	case !m.inside(from):
@@ -141,7 +141,7 @@ func (m *FS) Link(from, to string) error {
 	}
 	for _, r := range m.state.Load().live {
 		if below(to, m.PathDir(r.dir)) {
-			return m.FS.Link(m.in(r, from), to)
+			return m.FS.Link(m.pathIn(r, from), to)
 		}
 	}
 	return vfs.Copy(m, from, to)
@@ -152,7 +152,7 @@ func (m *FS) Rename(from, to string) error {
 	if !m.inside(to) {
 		return m.FS.Rename(from, to)
 	}
-	return m.change(from, to, func(r *replica) error { return m.FS.Rename(m.in(r, from), m.in(r, to)) })
+	return m.change(from, to, func(r *replica) error { return m.FS.Rename(m.pathIn(r, from), m.pathIn(r, to)) })
 }
 
 // Remove implements vfs.FS.
@@ -165,7 +165,7 @@ func (m *FS) remove(name string, remove func(string) error) error {
 	if !m.inside(name) {
 		return remove(name)
 	}
-	return m.change(name, "", func(r *replica) error { return remove(m.in(r, name)) })
+	return m.change(name, "", func(r *replica) error { return remove(m.pathIn(r, name)) })
 }
 
 // MkdirAll implements vfs.FS.
@@ -174,7 +174,7 @@ func (m *FS) MkdirAll(name string, perm os.FileMode) error {
 		return m.FS.MkdirAll(name, perm)
 	}
 	return m.change("", name, func(r *replica) error {
-		if err := m.FS.MkdirAll(m.in(r, name), perm); err != nil {
+		if err := m.FS.MkdirAll(m.pathIn(r, name), perm); err != nil {
 			return err
 		}
 		return syncDir(m.FS, m.PathDir(r.dir))
@@ -186,7 +186,7 @@ func (m *FS) List(name string) ([]string, error) {
 	if !m.inside(name) {
 		return m.FS.List(name)
 	}
-	return first(m, func(r *replica, _ bool) ([]string, error) { return m.FS.List(m.in(r, name)) })
+	return first(m, func(r *replica, _ bool) ([]string, error) { return m.FS.List(m.pathIn(r, name)) })
 }
 
 // Stat implements vfs.FS.
@@ -194,7 +194,7 @@ func (m *FS) Stat(name string) (vfs.FileInfo, error) {
 	if !m.inside(name) {
 		return m.FS.Stat(name)
 	}
-	return first(m, func(r *replica, _ bool) (vfs.FileInfo, error) { return m.FS.Stat(m.in(r, name)) })
+	return first(m, func(r *replica, _ bool) (vfs.FileInfo, error) { return m.FS.Stat(m.pathIn(r, name)) })
 }
 
 // GetDiskUsage implements vfs.FS. It reports the free space that at least a quorum of replicas has. The database calls
@@ -208,7 +208,7 @@ func (m *FS) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 	s := m.state.Load()
 	results := make(chan vfs.DiskUsage, len(s.live))
 	err := m.all(false, func(r *replica) error {
-		u, err := m.FS.GetDiskUsage(m.in(r, name))
+		u, err := m.FS.GetDiskUsage(m.pathIn(r, name))
 		if err == nil {
 			results <- u
 		}
@@ -232,7 +232,7 @@ func (m *FS) Lock(name string) (io.Closer, error) {
 	}
 	f := m.newFile(name, nil)
 	if err := m.change("", name, func(r *replica) error {
-		_, err := handle(r, f, func() (io.Closer, error) { return m.FS.Lock(m.in(r, name)) })
+		_, err := handle(r, f, func() (io.Closer, error) { return m.FS.Lock(m.pathIn(r, name)) })
 		return err
 	}); err != nil {
 		return nil, errors.Join(err, f.Close())

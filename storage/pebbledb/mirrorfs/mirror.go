@@ -50,20 +50,20 @@ type Config struct {
 	Verify func(dir string) error
 	// Accept is asked whether a replica that may be outdated is used, given the number of all replicas. It may be nil.
 	Accept func(members int) bool
-	// Alone is called with its epoch before a single replica continues alone. It may be nil.
-	Alone  func(epoch uint64)
-	FS     vfs.FS // nil means the real file system
-	Logger *slog.Logger
+	// OnSingleReplica is called with its epoch before a single replica continues alone. It may be nil.
+	OnSingleReplica func(epoch uint64)
+	FS              vfs.FS // nil means the real file system
+	Logger          *slog.Logger
 }
 
 // FS implements vfs.FS. Names outside the first directory are passed to the underlying file system unchanged.
 type FS struct {
 	vfs.FS
-	root  string
-	parts []string // suffixes of root
-	log   *slog.Logger
-	alone func(epoch uint64)
-	state atomic.Pointer[state]
+	root            string
+	parts           []string // suffixes of root
+	log             *slog.Logger
+	onSingleReplica func(epoch uint64)
+	state           atomic.Pointer[state]
 
 	gate sync.RWMutex // read-locked by file modifications; Attach write-locks it for its final pass
 
@@ -88,7 +88,7 @@ func (s *state) quorum() int { return quorum(len(s.members)) }
 func Open(ctx context.Context, cfg Config) (*FS, error) {
 	m := &FS{
 		FS: cmp.Or(cfg.FS, vfs.Default), root: cfg.Dirs[0], parts: append([]string{""}, cfg.Siblings...),
-		log: cfg.Logger, alone: cfg.Alone, writers: make(map[*file]bool),
+		log: cfg.Logger, onSingleReplica: cfg.OnSingleReplica, writers: make(map[*file]bool),
 	}
 	records, unreadable, plain := make([]record, len(cfg.Dirs)), error(nil), ""
 	for i, dir := range cfg.Dirs {
@@ -186,8 +186,8 @@ func (m *FS) publish(next state, failed map[*replica]error) error {
 			}
 		}
 	}
-	if len(next.live) == 1 && next.quorum() == 1 && m.alone != nil {
-		m.alone(m.epoch)
+	if len(next.live) == 1 && next.quorum() == 1 && m.onSingleReplica != nil {
+		m.onSingleReplica(m.epoch)
 	}
 	m.state.Store(&next) // only now may a write succeed without the failed replicas
 	for r, err := range failed {
@@ -205,8 +205,8 @@ func (m *FS) check(s *state) error {
 	return nil
 }
 
-// leaveOut takes the failed replicas out of service. If optional is set, it does so only if a quorum remains.
-func (m *FS) leaveOut(failed map[*replica]error, optional bool) error {
+// exclude takes the failed replicas out of service. If optional is set, it does so only if a quorum remains.
+func (m *FS) exclude(failed map[*replica]error, optional bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.state.Load()

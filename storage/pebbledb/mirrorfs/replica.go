@@ -155,7 +155,7 @@ func (m *FS) all(repeatable bool, change func(*replica) error) error {
 			failed[r] = err
 		}
 	}
-	return cmp.Or(m.leaveOut(failed, false), result)
+	return cmp.Or(m.exclude(failed, false), result)
 }
 
 // first returns the result of the first replica that has no error, and takes the ones that failed before it out of
@@ -197,7 +197,7 @@ func firstOf[T any](m *FS, live []*replica, read func(*replica, bool) (T, error)
 				done <- res
 			}()
 		case overdue && errors.Is(err, fs.ErrNotExist):
-			return zero, cmp.Or(m.leaveOut(failed, true), err)
+			return zero, cmp.Or(m.exclude(failed, true), err)
 		}
 		select {
 		case <-ticker.C:
@@ -209,7 +209,7 @@ func firstOf[T any](m *FS, live []*replica, read func(*replica, bool) (T, error)
 			}
 			if res.err == nil {
 				if len(failed) > 0 {
-					_ = m.leaveOut(failed, true) // the next write reports that
+					_ = m.exclude(failed, true) // the next write reports that
 				}
 				return res.v, nil
 			}

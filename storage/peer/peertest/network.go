@@ -19,11 +19,11 @@ type Network struct {
 	// Delay returns the time that a write takes; nil is none.
 	Delay func() time.Duration
 
-	mu        sync.Mutex
-	listeners map[string]*listener
-	cut       func(from, to string) bool
-	changed   chan struct{}
-	dials     map[string]int // keyed by the id of either end
+	mu          sync.Mutex
+	listeners   map[string]*listener
+	partitioned func(from, to string) bool
+	changed     chan struct{}
+	dials       map[string]int // keyed by the id of either end
 
 	writes atomic.Int64
 }
@@ -41,15 +41,15 @@ func (n *Network) Dials(ids ...string) (sum int) {
 // Writes returns the number of writes to all connections so far.
 func (n *Network) Writes() int { return int(n.writes.Load()) }
 
-// Cut simulates a network partition. It holds back all data on the connections for which cut(dialer, listener) is true,
-// until a later call of Cut releases it. A nil cut heals all partitions.
-func (n *Network) Cut(cut func(from, to string) bool) {
+// Partition simulates a network partition. It holds back all data on the connections for which cut(dialer, listener) is
+// true, until a later call of Partition releases it. A nil cut heals all partitions.
+func (n *Network) Partition(cut func(from, to string) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.changed != nil {
 		close(n.changed)
 	}
-	n.cut, n.changed = cut, make(chan struct{})
+	n.partitioned, n.changed = cut, make(chan struct{})
 }
 
 // Key returns the key of the node with the given id.
@@ -64,7 +64,7 @@ func (n *Network) Node(id string, timeout time.Duration) (*peer.Node, error) {
 func (n *Network) NodeWith(cfg peer.Config) (*peer.Node, error) {
 	id := cfg.ID
 	l := &listener{conns: make(chan net.Conn)}
-	l.life, l.cancel = context.WithCancel(context.Background())
+	l.lifetime, l.cancel = context.WithCancel(context.Background())
 	n.mu.Lock()
 	if n.listeners == nil {
 		n.listeners, n.dials = make(map[string]*listener), make(map[string]int)
@@ -87,7 +87,7 @@ func (n *Network) Unplug(id string) {
 func (n *Network) pass(ctx context.Context, from, to string) error {
 	for ctx.Err() == nil {
 		n.mu.Lock()
-		cut, changed := n.cut != nil && n.cut(from, to), n.changed
+		cut, changed := n.partitioned != nil && n.partitioned(from, to), n.changed
 		n.mu.Unlock()
 		if !cut {
 			return nil
@@ -118,22 +118,22 @@ func (n *Network) dial(ctx context.Context, own *listener, from, to string) (net
 	select {
 	case l.conns <- n.wrap(far, l, from, to):
 		return n.wrap(near, own, from, to), nil
-	case <-l.life.Done():
+	case <-l.lifetime.Done():
 		return nil, syscall.ECONNREFUSED
 	}
 }
 
 type listener struct {
-	conns  chan net.Conn
-	life   context.Context
-	cancel context.CancelFunc
+	conns    chan net.Conn
+	lifetime context.Context
+	cancel   context.CancelFunc
 }
 
 func (l *listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
 		return c, nil
-	case <-l.life.Done():
+	case <-l.lifetime.Done():
 		return nil, net.ErrClosed
 	}
 }
@@ -146,19 +146,19 @@ type conn struct {
 	net.Conn
 	n        *Network
 	from, to string
-	life     context.Context
+	lifetime context.Context
 	cancel   context.CancelFunc
 }
 
 func (n *Network) wrap(pipe net.Conn, own *listener, from, to string) *conn {
 	c := &conn{Conn: pipe, n: n, from: from, to: to}
-	c.life, c.cancel = context.WithCancel(own.life)
+	c.lifetime, c.cancel = context.WithCancel(own.lifetime)
 	return c
 }
 
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if err := c.n.pass(c.life, c.from, c.to); err != nil {
+	if err := c.n.pass(c.lifetime, c.from, c.to); err != nil {
 		return 0, err
 	}
 	return n, err
@@ -167,9 +167,9 @@ func (c *conn) Read(p []byte) (int, error) {
 func (c *conn) Write(p []byte) (int, error) {
 	c.n.writes.Add(1)
 	if c.n.Delay != nil {
-		peer.Sleep(c.life, c.n.Delay())
+		peer.Sleep(c.lifetime, c.n.Delay())
 	}
-	if c.life.Err() != nil {
+	if c.lifetime.Err() != nil {
 		return 0, net.ErrClosed
 	}
 	return c.Conn.Write(p)

@@ -298,8 +298,8 @@ func (m *migration) syncMembers(entity, owner string, old, now []*node, add, rem
 	return len(m.syncEntries(noun, owner, want, have, add, remove)) == 0 && len(want) == len(old)
 }
 
-// copyRights copies a user with its policies and its groups.
-func (m *migration) copyRights(ctx context.Context, key params) error {
+// copyPermissions copies a user with its policies and its groups.
+func (m *migration) copyPermissions(ctx context.Context, key params) error {
 	_, lost := m.copyPrincipal(ctx, "User", key, nil)
 	if lost != nil && !errors.Is(lost, errLostDeny) {
 		return lost
@@ -319,7 +319,7 @@ func (m *migration) copyRights(ctx context.Context, key params) error {
 func (m *migration) copyUser(ctx context.Context, old *node) error {
 	name := old.Text("UserName")
 	key := params{"UserName": name}
-	if err := m.guard(ctx, "User", key, m.copyRights(ctx, key)); err != nil {
+	if err := m.guard(ctx, "User", key, m.copyPermissions(ctx, key)); err != nil {
 		return err
 	}
 	const secret = "the source does not expose secrets; create a new one"

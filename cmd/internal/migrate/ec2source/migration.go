@@ -140,7 +140,8 @@ func Copy(ctx context.Context, run *migrate.Run, c Config, target aws.Config, ac
 	}
 	for _, step := range []func(context.Context){
 		m.removeLeftovers, m.keyPairs, m.vpcs, m.subnets, m.gateways, m.routeTables, m.networkACLs, m.securityGroups,
-		m.snapshots, m.images, m.volumes, m.stoppedInstances, m.identities, m.stacks, m.reportRest, m.removeLeftovers,
+		m.snapshots, m.images, m.volumes, m.stoppedInstances, m.identities, m.stacks, m.reportUnsupported,
+		m.removeLeftovers,
 	} {
 		step(ctx)
 		if m.failure != nil {
@@ -286,8 +287,8 @@ func texts(all []*node, path string) (out []string) {
 	return out
 }
 
-// reportRest reports the resources of the kinds that are never copied.
-func (m *migration) reportRest(ctx context.Context) {
+// reportUnsupported reports the resources of the kinds that are never copied.
+func (m *migration) reportUnsupported(ctx context.Context) {
 	const again, absent = "create it again in the target", "the target has no such resources"
 	for _, k := range []struct {
 		client                         *queryclient.Client

@@ -66,7 +66,7 @@ func FuzzArchive(f *testing.F) {
 	f.Add(archiveOf(f, 9, "host/b/.minio.sys/format.json", "host/b/b/key/xl.meta", "../users.json"))
 	f.Add(archiveOf(f, maxArchive/2+1, "a", "b"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		_, _ = readJournals(data, "b", func(string) bool { return false })
+		_, _ = readXLMetas(data, "b", func(string) bool { return false })
 		files, _ := unpack(data)
 		size := 0
 		for _, content := range files {

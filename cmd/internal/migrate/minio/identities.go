@@ -149,7 +149,7 @@ func (t *translation) usePolicy(name string) {
 	for _, note := range notes {
 		t.run.Note("policy", name, note)
 	}
-	t.Policies[name] = cmp.Or(document, noRights)
+	t.Policies[name] = cmp.Or(document, noPermissions)
 }
 
 // mapped returns the policies of a mapping.

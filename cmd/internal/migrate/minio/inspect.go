@@ -58,12 +58,12 @@ func (l *Live) inspect(
 	if err != nil {
 		return nil, err
 	}
-	return readJournals(data, bucket, known)
+	return readXLMetas(data, bucket, known)
 }
 
-// readJournals parses the xl.meta files in an inspect-data archive. For each key, it returns the versions on which most
+// readXLMetas parses the xl.meta files in an inspect-data archive. For each key, it returns the versions on which most
 // drives agree, or nil if the file is corrupt on all drives.
-func readJournals(data []byte, bucket string, known func(string) bool) (map[string][]xl.Summary, error) {
+func readXLMetas(data []byte, bucket string, known func(string) bool) (map[string][]xl.Summary, error) {
 	archive, err := openArchive(data)
 	if err != nil {
 		return nil, err
@@ -140,7 +140,7 @@ type directory struct {
 	prefix         string
 	objects, below int      // keys directly in the directory, and deeper
 	names          []string // names of the objects, as far as memory allows
-	odd            bool     // a key contains [ or \; see fixedDepth
+	hasGlobChars   bool     // a key contains [ or \; see fixedDepth
 }
 
 // search finds the hidden keys of a bucket while the listing proceeds.
@@ -193,7 +193,7 @@ func (s *search) add(ctx context.Context, key string) {
 		}
 		d = s.open[len(s.open)-1]
 	}
-	d.objects, d.odd = d.objects+1, d.odd || strings.ContainsAny(key, `[\`)
+	d.objects, d.hasGlobChars = d.objects+1, d.hasGlobChars || strings.ContainsAny(key, `[\`)
 	if s.nameBytes < maxNameBytes {
 		d.names, s.nameBytes = append(d.names, key), s.nameBytes+len(key)+16
 	}
@@ -206,7 +206,7 @@ func (s *search) leave(ctx context.Context) {
 	d := s.open[len(s.open)-1]
 	if s.open = s.open[:len(s.open)-1]; len(s.open) > 0 {
 		parent := s.open[len(s.open)-1]
-		parent.below, parent.odd = parent.below+d.below+d.objects, parent.odd || d.odd
+		parent.below, parent.hasGlobChars = parent.below+d.below+d.objects, parent.hasGlobChars || d.hasGlobChars
 	}
 	for _, name := range d.names {
 		s.nameBytes -= len(name) + 16
@@ -218,7 +218,7 @@ func (s *search) leave(ctx context.Context) {
 		complete := len(d.names) == d.objects
 		together := d.below <= d.objects || !complete
 		if together {
-			err = s.below(ctx, escapeGlob(d.prefix)+"*", d.odd)
+			err = s.below(ctx, escapeGlob(d.prefix)+"*", d.hasGlobChars)
 		}
 		if !together || err != nil && complete {
 			for _, name := range d.names {

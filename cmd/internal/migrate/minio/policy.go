@@ -12,8 +12,9 @@ import (
 
 const maxPolicy = 256 << 10
 
-// noRights is a policy that neither allows nor denies anything: no bucket can have the name.
-const noRights = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"s3:*","Resource":"` + noBucket + `"}]}`
+// noPermissions is a policy that neither allows nor denies anything: no bucket can have the name.
+const noPermissions = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"s3:*","Resource":"` + noBucket +
+	`"}]}`
 
 // foreignKey matches the condition keys and variables whose values only MinIO has.
 var foreignKey = regexp.MustCompile(`(?i)("|\$\{)(jwt:|ldap:|svc:|aws:groups|aws:userid)`)

@@ -66,7 +66,7 @@ func TestKeysThatMinIORefusesGetNoRights(t *testing.T) {
 	}, "root", "password")
 	var active []string
 	for _, u := range got.Users {
-		if !u.Disabled && got.Policies[u.Boundary] != noRights {
+		if !u.Disabled && got.Policies[u.Boundary] != noPermissions {
 			active = append(active, u.Name)
 		}
 	}

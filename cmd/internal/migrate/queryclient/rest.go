@@ -30,7 +30,7 @@ func (c *Client) Open(ctx context.Context, method, path string, header Params, b
 		if err != nil || response.StatusCode < http.StatusMultipleChoices {
 			return response, err
 		}
-		if e := refusal(response); !e.throttled() || try == maxTries {
+		if e := parseError(response); !e.throttled() || try == maxTries {
 			return nil, e
 		}
 		if !controller.Sleep(ctx, 200*time.Millisecond<<try) {
@@ -54,8 +54,8 @@ func (c *Client) Fetch(
 	return data, response.Header, err
 }
 
-// refusal reads an error in XML or JSON, and closes the response.
-func refusal(response *http.Response) *Error {
+// parseError reads an error in XML or JSON, and closes the response.
+func parseError(response *http.Response) *Error {
 	defer response.Body.Close()
 	// If the body cannot be parsed, fall back to the HTTP status.
 	text, _ := io.ReadAll(io.LimitReader(response.Body, 64<<10))

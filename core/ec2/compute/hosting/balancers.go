@@ -17,11 +17,11 @@ func (m *hostMonitor) placeBalancers(ctx context.Context) (err error) {
 	if err := nets.CatchUp(ctx); err != nil {
 		return err
 	}
-	all, load, err := nets.UnsettledFrontends(ctx, m.stays)
+	all, load, err := nets.UnsettledFrontends(ctx, m.keepsHost)
 	if err != nil {
 		return err
 	}
-	for _, f := range controller.InTurns(all, func(f *network.Frontend) string { return f.Account }) {
+	for _, f := range controller.RoundRobin(all, func(f *network.Frontend) string { return f.Account }) {
 		err = errors.Join(err, nets.PlaceFrontend(ctx, f, m.spread(f, load)...))
 	}
 	return err
@@ -35,7 +35,7 @@ func (m *hostMonitor) spread(f *network.Frontend, load map[string]int) []string 
 	defer m.mu.Unlock()
 	nodes, hosts := f.Nodes(), make([]string, len(f.Interfaces))
 	mayStay := func(n network.FrontendNode) bool {
-		return served{f.Zones, n.Host, n.ServedBy}.rank(m.hosts[n.Host]) == rankStay
+		return servicePlacement{f.Zones, n.Host, n.ServedBy}.rank(m.hosts[n.Host]) == rankStay
 	}
 	for k, n := range slices.Backward(nodes) {
 		impaired := slices.ContainsFunc(nodes, func(n network.FrontendNode) bool { return !n.Serves() || !mayStay(n) })
@@ -60,7 +60,7 @@ func (m *hostMonitor) chooseNodeHost(
 	}
 	var least [5]int
 	for id, h := range m.hosts {
-		rank, distance := served{f.Zones, nodes[k].Host, nodes[k].ServedBy}.rank(h), 1
+		rank, distance := servicePlacement{f.Zones, nodes[k].Host, nodes[k].ServedBy}.rank(h), 1
 		if rank == rankUnusable {
 			continue
 		}

@@ -22,13 +22,13 @@ type Locations struct {
 	instances instanceHosts
 }
 
-// FollowLocations reads the hosts and the instances, and follows them until Close.
-func FollowLocations(ctx context.Context, store kv.Store, log *slog.Logger) (*Locations, error) {
+// WatchLocations reads the hosts and the instances, and follows them until Close.
+func WatchLocations(ctx context.Context, store kv.Store, log *slog.Logger) (*Locations, error) {
 	l := &Locations{log: log, changed: make(chan struct{}, 1)}
 	for _, m := range []controlstore.Memory{
 		l.hostMemory(), l.digestMemory(), l.afterHosts(l.instanceMemory()),
 	} {
-		f, err := controlstore.Follow(ctx, store, log, m)
+		f, err := controlstore.LoadAndWatch(ctx, store, log, m)
 		if err != nil {
 			l.Close()
 			return nil, err

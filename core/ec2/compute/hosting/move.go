@@ -57,7 +57,7 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 			staying = append(staying, i)
 		}
 	}
-	for _, i := range controller.InTurns(slices.Concat(moving, staying), instanceAccount) {
+	for _, i := range controller.RoundRobin(slices.Concat(moving, staying), instanceAccount) {
 		free := len(moving) < maxMoves || len(accounts) < maxMoves && !accounts[i.Account]
 		if !free || i.MoveTo != "" || i.FailedDrain == h.DrainedAt {
 			continue
@@ -150,7 +150,7 @@ func (s *Service) drainVolumes(tx *records.Tx, host string) error {
 	if err != nil {
 		return err
 	}
-	for _, d := range controller.InTurns(all, volumeAccount) {
+	for _, d := range controller.RoundRobin(all, volumeAccount) {
 		if len(tx.Batch.Ops) > drainBatch {
 			break
 		}

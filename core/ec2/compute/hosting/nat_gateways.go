@@ -24,13 +24,13 @@ func (m *hostMonitor) placeNATGateways(ctx context.Context, now time.Time) (resu
 		return result, err
 	}
 	gateways, load, err := nets.UnsettledNATGateways(ctx, func(p network.Placement) bool {
-		return p.ServedBy != "" && m.stays(p)
+		return p.ServedBy != "" && m.keepsHost(p)
 	})
 	if err != nil {
 		return result, err
 	}
-	for _, g := range controller.InTurns(gateways, func(g *network.NATGateway) string { return g.Account }) {
-		host := m.chooseHost(served(g.Placement()), load)
+	for _, g := range controller.RoundRobin(gateways, func(g *network.NATGateway) string { return g.Account }) {
+		host := m.chooseHost(servicePlacement(g.Placement()), load)
 		isNew, age := g.ServedBy == "", now.Sub(g.Created)
 		switch {
 		case isNew && host == "" && age > natHostTimeout:
@@ -49,14 +49,14 @@ func (m *hostMonitor) placeNATGateways(ctx context.Context, now time.Time) (resu
 	return result, err
 }
 
-// served is the placement of a NAT gateway or load balancer: its zones, its assigned host, and the host that serves it
-// now.
-type served network.Placement
+// servicePlacement is the placement of a NAT gateway or load balancer: its zones, its assigned host, and the host that
+// serves it now.
+type servicePlacement network.Placement
 
 // How well a host suits a NAT gateway or a load balancer, the best first.
 const rankStay, rankOpen, rankStayDraining, rankCordoned, rankUnusable = 0, 1, 2, 3, 4
 
-func (g served) rank(w *watchedHost) int {
+func (g servicePlacement) rank(w *watchedHost) int {
 	if w == nil || w.record == nil {
 		return rankUnusable
 	}
@@ -78,15 +78,15 @@ func (g served) rank(w *watchedHost) int {
 	return rankUnusable
 }
 
-// stays reports whether a NAT gateway or a load balancer keeps its host, whatever other hosts there are.
-func (m *hostMonitor) stays(p network.Placement) bool {
+// keepsHost reports whether a NAT gateway or a load balancer keeps its host, whatever other hosts there are.
+func (m *hostMonitor) keepsHost(p network.Placement) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return served(p).rank(m.hosts[p.Host]) == rankStay
+	return servicePlacement(p).rank(m.hosts[p.Host]) == rankStay
 }
 
 // chooseHost returns the host that should serve g, or "". load is the number of such resources by host.
-func (m *hostMonitor) chooseHost(g served, load map[string]int) string {
+func (m *hostMonitor) chooseHost(g servicePlacement, load map[string]int) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if g.rank(m.hosts[g.Host]) == rankStay {

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// lostHostRest is the interval for rechecking a lost host that has nothing left to recover.
-	lostHostRest = 10 * time.Minute
+	// lostHostInterval is the interval for rechecking a lost host that has nothing left to recover.
+	lostHostInterval = 10 * time.Minute
 	// While recovery waits for another host, the retry interval is at least this long per instance and volume of the
 	// lost host. That bounds the CPU time spent on a lost host.
-	restPerRecord = 50 * time.Millisecond
+	intervalPerRecord = 50 * time.Millisecond
 )
 
 // ReconcileHost recovers the instances and volumes of a lost host, or migrates them off a draining one. The progress
@@ -40,9 +40,9 @@ func (s *Service) ReconcileHost(ctx context.Context, id string) (controller.Resu
 	}
 	volumes, waiting, failed := s.rescueVolumes(ctx, id)
 	if err = errors.Join(err, failed); err == nil && !waiting {
-		return controller.Result{AgainAfter: lostHostRest}, nil
+		return controller.Result{AgainAfter: lostHostInterval}, nil
 	}
-	return controller.Result{AgainAfter: max(hostTick, time.Duration(len(instances)+volumes)*restPerRecord)}, err
+	return controller.Result{AgainAfter: max(hostTick, time.Duration(len(instances)+volumes)*intervalPerRecord)}, err
 }
 
 // hostReconciler returns the Reconcile function for hosts. An instance that cannot leave its host, for example for lack
@@ -83,7 +83,7 @@ func (s *Service) reconcileLostHost(ctx context.Context, h *records.HostUsage, a
 		nets := s.store.Network()
 		err = errors.Join(err, nets.DropClaims(ctx, h.ID, nets.Claims(h.ID)))
 	}
-	for _, i := range controller.InTurns(all, instanceAccount) {
+	for _, i := range controller.RoundRobin(all, instanceAccount) {
 		switch {
 		case i.Host != h.ID:
 			err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
@@ -158,7 +158,7 @@ func (s *Service) RecoveryHosts(ctx context.Context, instances []*records.Instan
 	hosts := map[string]string{}
 	return hosts, s.store.View(ctx, func(v kv.View) error {
 		tx := s.store.Begin(v, new(kv.Batch), "")
-		for _, i := range controller.InTurns(instances, instanceAccount) { // as reconcileLostHost does
+		for _, i := range controller.RoundRobin(instances, instanceAccount) { // as reconcileLostHost does
 			if !i.Recoverable() && i.State != records.Stopped {
 				continue
 			}

@@ -43,7 +43,8 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 		MinBackoff: hostTick, MaxBackoff: 2 * hostTick,
 	})
 	m := &hostMonitor{store: s.store, log: s.log, hosts: map[string]*watchedHost{}, wakeHost: hosts.Add}
-	all := []func(context.Context){hosts.Run, func(ctx context.Context) { s.store.Follow(ctx, s.log, m.list, m.apply) }}
+	all := []func(context.Context){hosts.Run,
+		func(ctx context.Context) { s.store.Subscribe(ctx, s.log, m.list, m.apply) }}
 	job := func(name string, f func(context.Context, controller.Singleton) (controller.Result, error)) (wake func()) {
 		c := controller.New(controller.Config[controller.Singleton]{
 			Name: name, Reconcile: f, Logger: s.log, Metrics: metrics, MinBackoff: hostTick, MaxBackoff: 2 * hostTick,

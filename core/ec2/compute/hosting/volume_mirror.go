@@ -153,7 +153,7 @@ func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, wa
 		}
 		return nil
 	})
-	for _, observed := range controller.InTurns(all, volumeAccount) {
+	for _, observed := range controller.RoundRobin(all, volumeAccount) {
 		_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
 			i, err := tx.InstanceOf(d)
 			if err != nil || i != nil && i.Host == d.Host || !d.Protected() ||
@@ -168,7 +168,7 @@ func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, wa
 			failed = errors.Join(failed, err)
 		}
 	}
-	for _, d := range controller.InTurns(gone, volumeAccount) {
+	for _, d := range controller.RoundRobin(gone, volumeAccount) {
 		failed = errors.Join(failed, s.abandonVolume(ctx, d))
 	}
 	return count, waiting, failed

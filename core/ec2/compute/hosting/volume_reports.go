@@ -111,8 +111,8 @@ func (s *Service) reportVolumes(
 	})
 }
 
-// errLeft aborts a report without a commit.
-var errLeft = errors.New("hosting: the volume has left the host")
+// errObjectsRemain aborts a report without a commit.
+var errNoCommit = errors.New("hosting: the volume has left the host")
 
 // reportVolume applies f to a volume in a transaction, unless the volume was deleted or has left observed.Host.
 func (s *Service) reportVolume(
@@ -120,11 +120,11 @@ func (s *Service) reportVolume(
 ) error {
 	err := s.reportVolumes(ctx, observed.Account, []string{observed.ID}, func(tx *records.Tx, d *records.Volume) error {
 		if d.Host != observed.Host {
-			return errLeft
+			return errNoCommit
 		}
 		return f(tx, d)
 	})
-	if errors.Is(err, errLeft) {
+	if errors.Is(err, errNoCommit) {
 		return nil
 	}
 	return err

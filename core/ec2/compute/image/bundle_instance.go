@@ -35,7 +35,7 @@ func (s *Service) BundleInstance(
 	}
 	t := &records.Export{
 		ID: ids.New(ids.BundleTask), Account: who.AccountID, Instance: instance, Format: "raw", Bucket: bucket,
-		Prefix: prefix, Principal: s.iam.Lasting(&who), Status: records.ImportActive,
+		Prefix: prefix, Principal: s.iam.SerializePrincipal(&who), Status: records.ImportActive,
 	}
 	_, err := s.CreateImage(ctx, who, &CreateImageInput{
 		Instance: instance, Name: t.ID, Description: "Temporary image of a bundle task", task: t,

@@ -42,7 +42,7 @@ func (s *Service) removeAccount(ctx context.Context, account string) (done bool,
 		}
 	}
 	for !done {
-		if done, err = s.disownUnused(ctx, account); err != nil {
+		if done, err = s.transferUnusedToSystem(ctx, account); err != nil {
 			return false, err
 		}
 	}
@@ -50,9 +50,9 @@ func (s *Service) removeAccount(ctx context.Context, account string) (done bool,
 	return true, err
 }
 
-// disownUnused transfers a batch of deregistered images of an account to the system, which keeps their objects for as
-// long as other accounts need them. done indicates that the account had no such image.
-func (s *Service) disownUnused(ctx context.Context, account string) (done bool, err error) {
+// transferUnusedToSystem transfers a batch of deregistered images of an account to the system, which keeps their
+// objects for as long as other accounts need them. done indicates that the account had no such image.
+func (s *Service) transferUnusedToSystem(ctx context.Context, account string) (done bool, err error) {
 	const perCommit = 50
 	err = s.store.Update(ctx, "compute.RemoveAccount", func(v kv.View, b *kv.Batch) error {
 		page, err := s.store.UnusedImages(v, account, "", perCommit)

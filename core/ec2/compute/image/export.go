@@ -37,7 +37,7 @@ func (s *Service) Export(
 			"and an object %d tags.", records.MaxDescription, maxBucketName, maxPrefix, maxObjectTags)
 	}
 	t.ID, t.Account, t.Principal, t.Status, t.Created =
-		t.Image, who.AccountID, s.iam.Lasting(&who), records.ImportActive,
+		t.Image, who.AccountID, s.iam.SerializePrincipal(&who), records.ImportActive,
 		records.Millis(time.Now())
 	if t.Format != "" {
 		t.ID = ids.New(ids.ExportImageTask)
@@ -232,7 +232,7 @@ func (s *Service) runExport(ctx context.Context, t *records.Export) error {
 
 // writeExport packs an image into the file path, and uploads that file.
 func (s *Service) writeExport(ctx context.Context, t *records.Export, path string) error {
-	who, err := s.iam.LastingPrincipal(ctx, t.Principal)
+	who, err := s.iam.DeserializePrincipal(ctx, t.Principal)
 	if err != nil {
 		return err
 	}

@@ -350,7 +350,7 @@ func (s *Service) deleteBlobs(
 			neededBy := func(account string) bool {
 				return needed[need{account, blob.Key}] || needed[need{account, img.ID}]
 			}
-			if neededBy(anybody) {
+			if neededBy(anyAccount) {
 				kept = true
 			} else if err := s.objects.Delete(ctx, blob.Key); err != nil {
 				return stay, err
@@ -384,8 +384,8 @@ func (s *Service) deleteBlobs(
 // need indicates that an account needs an object, or the objects of an image.
 type need struct{ account, keyOrImage string }
 
-// anybody is a placeholder account for a reference that only keeps the object from being deleted.
-const anybody = ""
+// anyAccount is a placeholder account for a reference that only keeps the object from being deleted.
+const anyAccount = ""
 
 // neededBlobs returns the objects that instances, images and pending copies need, and the images that back volumes.
 // It looks only for one user of each deregistered image, and for one in the account of the image.
@@ -393,7 +393,7 @@ func (s *Service) neededBlobs(v kv.View, deregistered []*records.Image) (map[nee
 	needed := map[need]bool{}
 	add := func(account string, keysOrImages ...string) {
 		for _, what := range keysOrImages {
-			needed[need{account, what}], needed[need{anybody, what}] = true, true
+			needed[need{account, what}], needed[need{anyAccount, what}] = true, true
 		}
 	}
 	for _, img := range deregistered {
@@ -406,13 +406,13 @@ func (s *Service) neededBlobs(v kv.View, deregistered []*records.Image) (map[nee
 			return nil, err
 		}
 		for _, other := range others {
-			add(anybody, other.Source.Kernel.Key, other.Source.Initrd.Key)
+			add(anyAccount, other.Source.Kernel.Key, other.Source.Initrd.Key)
 		}
 		for _, p := range copies {
 			add(p.Account, p.Disk.Key)
 		}
 		users, err := records.Users(v, img.ID)
-		for account, among := range map[string][]string{img.Account: {img.Account}, anybody: users} {
+		for account, among := range map[string][]string{img.Account: {img.Account}, anyAccount: users} {
 			settled := func() bool {
 				free := func(b *records.Blob) bool { return !needed[need{account, b.Key}] }
 				return needed[need{account, img.ID}] || !slices.ContainsFunc(img.OwnBlobs(), free)

@@ -69,7 +69,7 @@ func (s *Service) registerTask(who iam.Principal, img *records.Image, from recor
 	return &records.Import{
 		ID: ids.New(ids.ImportImageTask), Account: who.AccountID, Image: img.ID, Bucket: from.Bucket, Key: from.Key,
 		Size:     from.Size,
-		Register: true, Status: records.ImportActive, Created: img.Created, Principal: s.iam.Lasting(&who),
+		Register: true, Status: records.ImportActive, Created: img.Created, Principal: s.iam.SerializePrincipal(&who),
 	}
 }
 
@@ -90,7 +90,7 @@ type ImportInput struct {
 func (s *Service) Import(ctx context.Context, who iam.Principal, in ImportInput) (*records.Import, error) {
 	task := &records.Import{
 		ID: ids.New(ids.ImportImageTask), Account: who.AccountID, Description: in.Description, Platform: in.Platform,
-		Status: records.ImportActive, Created: records.Millis(time.Now()), Principal: s.iam.Lasting(&who),
+		Status: records.ImportActive, Created: records.Millis(time.Now()), Principal: s.iam.SerializePrincipal(&who),
 	}
 	sp := Spec{Name: task.ID, Description: in.Description, Architecture: in.Architecture, BootMode: in.BootMode}
 	if err := sp.check(); err != nil {

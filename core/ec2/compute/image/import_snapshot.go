@@ -25,7 +25,8 @@ func (s *Service) ImportSnapshot(
 	task = &records.Import{
 		ID: ids.New(ids.ImportSnapshotTask), Account: who.AccountID, Snapshot: ids.New(ids.Snapshot),
 		Description: in.Description,
-		Status:      records.ImportActive, Created: records.Millis(time.Now()), Principal: s.iam.Lasting(&who),
+		Status:      records.ImportActive, Created: records.Millis(time.Now()),
+		Principal: s.iam.SerializePrincipal(&who),
 	}
 	if task.Bucket, task.Key, err = splitLocation(in.Location); err != nil {
 		return nil, err

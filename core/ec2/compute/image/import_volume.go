@@ -46,7 +46,7 @@ func (s *Service) ImportVolume(
 	}
 	t := &records.Import{
 		ID: ids.New(ids.ImportVolumeTask), Account: who.AccountID, Description: description, Volume: &to,
-		Status: records.ImportActive, Created: records.Millis(time.Now()), Principal: s.iam.Lasting(&who),
+		Status: records.ImportActive, Created: records.Millis(time.Now()), Principal: s.iam.SerializePrincipal(&who),
 	}
 	_, location := compat.CutServicePath(u.Path)
 	t.Bucket, t.Key, err = splitLocation(strings.TrimPrefix(location, "/"))
@@ -97,7 +97,7 @@ func (s *Service) copyPart(
 func (s *Service) uploadDelay(ctx context.Context, t *records.Import) time.Duration {
 	start := time.Now()
 	ctx = iam.WithService(ctx, "", nil) // the audit log records the import's reads, but not its polling
-	who, err := s.iam.LastingPrincipal(ctx, t.Principal)
+	who, err := s.iam.DeserializePrincipal(ctx, t.Principal)
 	age := start.Sub(records.Time(t.Created))
 	if err != nil || s.store.Time().Passed(records.Time(t.Created).Add(UploadTimeout)) {
 		return 0

@@ -132,7 +132,7 @@ func (s *Service) fetchImport(
 	ctx context.Context, t *records.Import, files *diskfile.Workspace,
 ) (img *records.Image, format string, err error) {
 	// Use the principal's current permissions, which may have changed since the request.
-	who, err := s.iam.LastingPrincipal(ctx, t.Principal)
+	who, err := s.iam.DeserializePrincipal(ctx, t.Principal)
 	if err != nil {
 		return nil, "", err
 	}

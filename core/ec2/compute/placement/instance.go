@@ -35,7 +35,7 @@ func loadCandidates(tx *records.Tx, r *schedule.Request) error {
 			return err
 		}
 	}
-	return tx.LoadCandidates(func(h *schedule.Host) bool { return h.Suits(r) })
+	return tx.LoadCandidates(func(h *schedule.Host) bool { return h.IsPreferred(r) })
 }
 
 // hostFor returns the host with an id, or the error for an instance whose host is gone.
@@ -122,7 +122,7 @@ func PlaceStart(tx *records.Tx, i *records.Instance) error {
 		}
 		return records.NoCapacityError(i, "the host that has its volumes is lost")
 	}
-	if left, err := leaveFailedDisk(tx, i); left || err != nil {
+	if left, err := moveOffFailedDisk(tx, i); left || err != nil {
 		return err
 	}
 	h, err := hostFor(tx, i, i.Host)

@@ -44,9 +44,9 @@ func failoverHost(volumes []*records.Volume, i *records.Instance) string {
 	return ""
 }
 
-// leaveFailedDisk reassigns a starting instance to the host of its mirrors if its own host's disk has failed. It
+// moveOffFailedDisk reassigns a starting instance to the host of its mirrors if its own host's disk has failed. It
 // reports false if the instance stays, and then waits for its volumes to be copied back.
-func leaveFailedDisk(tx *records.Tx, i *records.Instance) (bool, error) {
+func moveOffFailedDisk(tx *records.Tx, i *records.Instance) (bool, error) {
 	all, err := tx.VolumesOf(i)
 	diverged := slices.ContainsFunc(all, func(d *records.Volume) bool { return d.Diverged })
 	if err != nil || diverged || failoverHost(all, i) == "" {
@@ -55,8 +55,8 @@ func leaveFailedDisk(tx *records.Tx, i *records.Instance) (bool, error) {
 	return TakeOver(tx, i)
 }
 
-// immovable returns why the volumes of an instance cannot go to another host; "" if they can.
-func immovable(tx *records.Tx, i *records.Instance) (string, error) {
+// whyImmovable returns why the volumes of an instance cannot go to another host; "" if they can.
+func whyImmovable(tx *records.Tx, i *records.Instance) (string, error) {
 	all, err := tx.VolumesOf(i)
 	for _, d := range all {
 		switch {
@@ -92,7 +92,7 @@ func MoveVolumes(tx *records.Tx, i *records.Instance, from, to string, lost bool
 
 // BeginMove chooses another host for an instance, or says why it has to stay.
 func BeginMove(tx *records.Tx, i *records.Instance) (why string, err error) {
-	if why, err := immovable(tx, i); why != "" || err != nil {
+	if why, err := whyImmovable(tx, i); why != "" || err != nil {
 		return why, err
 	}
 	r, err := requirements(tx, i)

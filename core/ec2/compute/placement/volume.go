@@ -32,8 +32,8 @@ func ReadHosts(v kv.View, ids ...string) (HostsByID, error) {
 	return all, nil
 }
 
-// takes reports whether a host can take a copy of a volume.
-func (all HostsByID) takes(host string, d *records.Volume) bool {
+// canMirror reports whether a host can take a copy of a volume.
+func (all HostsByID) canMirror(host string, d *records.Volume) bool {
 	h, first := all[host], all[d.Host]
 	return host != d.Host && h.State == records.HostUp && !h.Draining && !h.Removed &&
 		slices.Contains(h.Zones, d.Zone) && (!h.Disk.Full || host == d.MirrorHost) &&
@@ -44,14 +44,14 @@ func (all HostsByID) takes(host string, d *records.Volume) bool {
 // fallback is hashed from the instance ID, so all volumes of an instance get the same host.
 func (all HostsByID) pick(tx *records.Tx, d *records.Volume, preferred ...string) (best string, err error) {
 	for _, host := range preferred {
-		if all.takes(host, d) {
+		if all.canMirror(host, d) {
 			return host, nil
 		}
 	}
 	seed, highest := cmp.Or(d.Instance, d.ID), ""
 	_, err = tx.FindPair(seed, func(h *records.Host) (bool, error) {
 		all[h.ID] = *h
-		if !all.takes(h.ID, d) {
+		if !all.canMirror(h.ID, d) {
 			return false, nil
 		}
 		if rank := sha256.Sum256([]byte(seed + h.ID)); string(rank[:]) > highest {

@@ -48,7 +48,7 @@ type capacityIndex struct {
 
 func openCapacity(ctx context.Context, store kv.Store, log *slog.Logger) (x *capacityIndex, err error) {
 	x = new(capacityIndex)
-	x.rows, err = controlstore.Follow(ctx, store, log, controlstore.Memory{
+	x.rows, err = controlstore.LoadAndWatch(ctx, store, log, controlstore.Memory{
 		Prefix: Prefix, What: "the capacity of hosts", Load: x.load, Apply: x.apply, Awaited: true,
 	})
 	return x, err

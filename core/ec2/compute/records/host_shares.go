@@ -56,7 +56,7 @@ func hostShares() share.Rules {
 			} else if string(key) == HostsChangedRow {
 				to.Add(key, placingTopic)
 			} else {
-				to.Add(key, share.Everybody)
+				to.Add(key, share.AllNodes)
 			}
 			return nil
 		}},

@@ -19,7 +19,7 @@ import (
 const (
 	visibleImages    = "i" // /<viewer>/<owner or its alias>
 	visibleSnapshots = "s" // /<viewer>/<owner>
-	everybody        = "*" // public resources are indexed under this viewer
+	publicViewer     = "*" // public resources are indexed under this viewer
 
 	imagesUsing = "u/" // <snapshot, kernel or RAM disk>
 	warmImages  = "w/" // <owner>: images with fast launch
@@ -102,7 +102,7 @@ func listSnapshot(id string, p *Snapshot) []controlstore.Entry {
 func viewersOf(owner string, public bool, shared []string) []string {
 	viewers := append([]string{owner}, shared...)
 	if public {
-		viewers = append(viewers, everybody)
+		viewers = append(viewers, publicViewer)
 	}
 	return viewers
 }
@@ -132,7 +132,7 @@ func (s *Store) each(v kv.View, kind string, sel Selection, f func(id string) (b
 		return eachID(sel.IDs, f)
 	}
 	var paths []string
-	viewers := append(s.namesOf(sel.Account), everybody)
+	viewers := append(s.namesOf(sel.Account), publicViewer)
 	for _, owner := range sel.Owners {
 		paths = append(paths, visibleTerms(kind, viewers, owner)...)
 	}

@@ -316,7 +316,8 @@ type Import struct {
 	Progress     int    `msg:"pr,omitempty"`
 	Created      int64  `msg:"cr"`
 	Ended        int64  `msg:"en,omitempty"`
-	// The requester, as encoded by iam.Service.Lasting. The object is read with that principal's permissions.
+	// The requester, as encoded by iam.Service.SerializePrincipal. The object is read with that principal's
+	// permissions.
 	Principal string `msg:"pc"`
 
 	OtherLocations []Location `msg:"mo,omitempty"` // the objects after the first

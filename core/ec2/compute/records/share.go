@@ -58,7 +58,7 @@ func routeImage(key, value []byte, to *share.Routes) error {
 	err := Schema.Decode(value, &img)
 	isOrganization := func(name string) bool { return len(name) != AccountIDLength }
 	if img.Public || slices.ContainsFunc(img.Shared, isOrganization) {
-		to.Add(key, share.Everybody)
+		to.Add(key, share.AllNodes)
 		return err
 	}
 	for _, account := range append(img.Shared, img.Account) {

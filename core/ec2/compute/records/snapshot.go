@@ -98,10 +98,10 @@ func (l *Lock) Active(now time.Time) bool { return l.Expires > Millis(now) }
 // Protects reports whether the lock forbids deletion. A lock does not expire while clock skew is suspected.
 func (l *Lock) Protects(now kv.Time) bool { return l.Expires != 0 && !now.Passed(Time(l.Expires)) }
 
-// Binds reports whether the lock can only be extended. While clock skew is suspected, the cooling-off period counts as
-// over, so that setting the clock back cannot reopen it.
-func (l *Lock) Binds(now kv.Time) bool {
-	coolsOff := l.CoolOff > 0 && now.Doubt == nil && now.Latest.Before(l.CoolOffEnds())
+// ExtendOnly reports whether the lock can only be extended. While clock skew is suspected, the cooling-off period
+// counts as over, so that setting the clock back cannot reopen it.
+func (l *Lock) ExtendOnly(now kv.Time) bool {
+	coolsOff := l.CoolOff > 0 && now.Untrusted == nil && now.Latest.Before(l.CoolOffEnds())
 	return l.Mode == ComplianceMode && l.Protects(now) && !coolsOff
 }
 

@@ -216,8 +216,8 @@ const (
 	ObservedHibernated                            // the VM stopped as requested, and its memory is saved
 	// The guest was shut down to create the image whose ID is in Text, and is back in its desired state.
 	ObservedImaged
-	ObservedFenced   // the guest stops when the lease of its host ends
-	ObservedPowerCut // the guest did not shut down when asked, and the host powered it off or reset it
+	ObservedFenced         // the guest stops when the lease of its host ends
+	ObservedForcedPowerOff // the guest did not shut down when asked, and the host powered it off or reset it
 )
 
 // Observation is a host's report about the VM of an instance.
@@ -246,8 +246,8 @@ func (i *Instance) Observe(now time.Time, s Observation) (changed bool) {
 	case ObservedFenced:
 		changed, i.Fenced = !i.Fenced, true
 		return changed
-	case ObservedPowerCut:
-		return i.notePowerCut(now)
+	case ObservedForcedPowerOff:
+		return i.recordForcedPowerOff(now)
 	case ObservedRebooted:
 		if s.Reboots <= i.Rebooted {
 			return false
@@ -270,9 +270,9 @@ func (i *Instance) Observe(now time.Time, s Observation) (changed bool) {
 	return i.observeStopped(now, s)
 }
 
-// notePowerCut tells the owner that unsaved data may be lost. The reason keeps its code, which clients compare. A
-// running instance has no StateReason, so a reboot uses the StateTransitionReason.
-func (i *Instance) notePowerCut(now time.Time) (changed bool) {
+// recordForcedPowerOff tells the owner that unsaved data may be lost. The reason keeps its code, which clients compare.
+// A running instance has no StateReason, so a reboot uses the StateTransitionReason.
+func (i *Instance) recordForcedPowerOff(now time.Time) (changed bool) {
 	const notice = "The guest did not shut down in time and was powered off"
 	switch {
 	case i.State == Running:

@@ -97,7 +97,7 @@ func (tx *Tx) PutInstance(before *Instance, rev kv.Index, after *Instance) error
 	row := InstanceRow(after.Account, after.ID)
 	tx.Batch.IfRevision(row, rev)
 	tx.Batch.Put(row, Schema.Encode(after))
-	tx.uses.add(after.Account, after.things(), before.things())
+	tx.uses.add(after.Account, after.references(), before.references())
 	tx.deltas[string(StateRow(after.State))]++
 	if before != nil {
 		tx.deltas[string(StateRow(before.State))]--

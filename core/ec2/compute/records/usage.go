@@ -181,7 +181,7 @@ func usageChanges(v kv.View, b *kv.Batch) (deltas map[usageKey]int64, err error)
 			}
 		}
 		if now != nil {
-			uses.add(now.Account, now.things(), was.things())
+			uses.add(now.Account, now.references(), was.references())
 		}
 	}
 	uses.write(b)

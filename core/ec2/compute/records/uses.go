@@ -52,16 +52,16 @@ func (all useSet) write(b *kv.Batch) {
 	}
 }
 
-// things returns the resources that a volume references. The volume may be nil.
-func (d *Volume) things() []string {
+// references returns the resources that a volume references. The volume may be nil.
+func (d *Volume) references() []string {
 	if d == nil {
 		return nil
 	}
 	return []string{d.Host, d.MirrorHost, d.Image, d.From.Snapshot}
 }
 
-// things returns the resources that an instance references. The instance may be nil.
-func (i *Instance) things() []string {
+// references returns the resources that an instance references. The instance may be nil.
+func (i *Instance) references() []string {
 	if i == nil {
 		return nil
 	}
@@ -200,7 +200,7 @@ func planIndex(v kv.View, uses useSet, b *kv.Batch) error {
 	hasVolumes := false
 	err := Scan(v, VolumePrefix, func(_ []byte, d *Volume) error {
 		hasVolumes = true
-		uses.add(d.Account, d.things(), nil)
+		uses.add(d.Account, d.references(), nil)
 		return nil
 	})
 	if err != nil {
@@ -211,7 +211,7 @@ func planIndex(v kv.View, uses useSet, b *kv.Batch) error {
 			return fmt.Errorf("instance %s: %w", i.ID, kv.ErrOlderVersion)
 		}
 		b.Add(StateRow(i.State), 1)
-		uses.add(i.Account, i.things(), nil)
+		uses.add(i.Account, i.references(), nil)
 		return nil
 	})
 }

@@ -115,7 +115,7 @@ func (tx *Tx) PutVolume(d *Volume, rev kv.Index) {
 	tx.Batch.IfRevision(row, rev)
 	tx.Batch.Put(row, Schema.Encode(d))
 	if rev != 0 {
-		tx.updateFormerHosts(d, d.Host, d.MirrorHost)
+		tx.updatePreviousHosts(d, d.Host, d.MirrorHost)
 	}
 	switch {
 	case d.HasWork():
@@ -130,7 +130,7 @@ func (tx *Tx) RemoveVolume(d *Volume, rev kv.Index) {
 	tx.Batch.IfRevision(VolumeRow(d.Account, d.ID), rev)
 	tx.Batch.Delete(VolumeRow(d.Account, d.ID))
 	tx.Batch.Delete(VolumeWorkRow(d.Host, d.ID))
-	tx.updateFormerHosts(d)
+	tx.updatePreviousHosts(d)
 	tags.Delete(tx.Batch, d.Account, d.ID)
 	tx.AddToCounter(string(VolumeCountRow(d.Account)), -1, 0)
 	if d.From.Snapshot != "" {
@@ -172,8 +172,8 @@ func (tx *Tx) NotifyHost(i *Instance) {
 	}
 }
 
-// updateFormerHosts writes the derived rows when a volume's set of hosts changes to now.
-func (tx *Tx) updateFormerHosts(d *Volume, now ...string) {
+// updatePreviousHosts writes the derived rows when a volume's set of hosts changes to now.
+func (tx *Tx) updatePreviousHosts(d *Volume, now ...string) {
 	if d.PlacementEpoch == 0 { // it never had another host
 		return
 	}

@@ -78,8 +78,8 @@ func (s *Store) WaitUntil(ctx context.Context, prefix string, timeout time.Durat
 	return reached
 }
 
-// Follow runs a [kv.Subscription] with these functions until ctx is done.
-func (s *Store) Follow(
+// Subscribe runs a [kv.Subscription] with these functions until ctx is done.
+func (s *Store) Subscribe(
 	ctx context.Context, log *slog.Logger,
 	list func(context.Context) error, apply func(context.Context, kv.Event) error,
 ) {

@@ -42,7 +42,7 @@ const sweepInterval = time.Minute
 // Controllers returns the background work of the package, which one node of a cluster runs for all.
 func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Context) {
 	deleteExpired := func(ctx context.Context) error {
-		if now := s.Time(); now.Doubt == nil {
+		if now := s.Time(); now.Untrusted == nil {
 			return s.DeleteExpired(ctx, now.Earliest)
 		}
 		return nil

@@ -114,7 +114,7 @@ func (s *Service) LockSnapshot(
 			return p.CheckReadable(tx.Now)
 		case left < day || left > maxLockDays*day:
 			return records.InvalidValuef("A lock must last from 1 to %d days.", maxLockDays)
-		case p.Lock.Binds(tx.Clock) &&
+		case p.Lock.ExtendOnly(tx.Clock) &&
 			(l.Mode != records.ComplianceMode || l.CoolOff != 0 || l.Expires < p.Lock.Expires):
 			return snapshotLocked(p)
 		case guarded && l.Expires < p.Lock.Expires:
@@ -139,7 +139,7 @@ func (s *Service) UnlockSnapshot(ctx context.Context, account, id string) error 
 	_, err := s.changeSnapshot(ctx, "compute.UnlockSnapshot", account, id, func(
 		tx *records.Tx, p *records.Snapshot,
 	) error {
-		if p.Lock.Binds(tx.Clock) {
+		if p.Lock.ExtendOnly(tx.Clock) {
 			return snapshotLocked(p)
 		}
 		p.Lock = records.Lock{}

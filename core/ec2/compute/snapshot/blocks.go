@@ -138,7 +138,7 @@ func (s *Service) startSnapshot(
 	if in.Parent != "" {
 		from, err := tx.SourceSnapshot(in.Parent, nil)
 		if err == nil {
-			err = checkNamed(from, tx.Account)
+			err = checkOwnedOrShared(from, tx.Account)
 		}
 		if err != nil {
 			return nil, err
@@ -194,11 +194,11 @@ func (s *Service) readable(ctx context.Context, account, id string) (*records.Sn
 		return nil, errs.New(errs.Conflict, records.WrongState,
 			"The snapshot '%s' is the disk of an imported image. Copy it to read its blocks.", id).On(id)
 	}
-	return p, cmp.Or(checkNamed(p, account), p.CheckReadable(time.Now()))
+	return p, cmp.Or(checkOwnedOrShared(p, account), p.CheckReadable(time.Now()))
 }
 
-// checkNamed rejects a snapshot that an account sees only because it is public, as the EBS direct APIs do.
-func checkNamed(p *records.Snapshot, account string) error {
+// checkOwnedOrShared rejects a snapshot that an account sees only because it is public, as the EBS direct APIs do.
+func checkOwnedOrShared(p *records.Snapshot, account string) error {
 	if p.Account == account || slices.Contains(p.Shared, account) {
 		return nil
 	}

@@ -31,15 +31,16 @@ func (s *Service) eachOwned(ctx context.Context, account string, f func(*records
 	})
 }
 
-// bindsOperator reports whether a lock prevents even the operator from deleting the snapshot along with its account.
-func bindsOperator(l *records.Lock, now kv.Time) bool {
+// survivesAccountDeletion reports whether a lock prevents even the operator from deleting the snapshot along with its
+// account.
+func survivesAccountDeletion(l *records.Lock, now kv.Time) bool {
 	return l.Mode == records.ComplianceMode && l.Protects(now)
 }
 
 func (s *Service) findLocks(ctx context.Context, account string, to *closure.Inventory) error {
 	now := s.store.Time()
 	return s.eachOwned(ctx, account, func(p *records.Snapshot) {
-		if bindsOperator(&p.Lock, now) {
+		if survivesAccountDeletion(&p.Lock, now) {
 			to.AddLock("the snapshot %s is locked in COMPLIANCE mode until %s", p.ID,
 				records.Time(p.Lock.Expires).Format(time.RFC3339))
 		}
@@ -50,7 +51,7 @@ func (s *Service) removeAccount(ctx context.Context, account string) (done bool,
 	var all []string
 	now, locked := s.store.Time(), false
 	err := s.eachOwned(ctx, account, func(p *records.Snapshot) {
-		if bindsOperator(&p.Lock, now) {
+		if survivesAccountDeletion(&p.Lock, now) {
 			locked = true
 		} else {
 			all = append(all, p.ID)
@@ -69,7 +70,7 @@ func (s *Service) removeAccount(ctx context.Context, account string) (done bool,
 				return records.IgnoreNotFound(err)
 			}
 			tx := s.store.Begin(v, b, account)
-			if bindsOperator(&p.Lock, tx.Clock) {
+			if survivesAccountDeletion(&p.Lock, tx.Clock) {
 				return snapshotLocked(p)
 			}
 			dropFastRestores(tx, id)

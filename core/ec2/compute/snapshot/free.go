@@ -41,7 +41,7 @@ func (s *Service) watchReleases(ctx context.Context, c *controller.Controller[co
 			s.queue(string(id))
 		}
 	}
-	s.store.Follow(ctx, s.log, wake, func(ctx context.Context, commit kv.Event) error {
+	s.store.Subscribe(ctx, s.log, wake, func(ctx context.Context, commit kv.Event) error {
 		if !slices.ContainsFunc(commit.Puts, func(put kv.KV) bool { return string(put.Key) == records.FreeChunksRow }) {
 			return nil
 		}

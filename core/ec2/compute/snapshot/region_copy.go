@@ -142,7 +142,7 @@ func lockCopy(p *records.Snapshot, now kv.Time) {
 	start, days := records.Millis(now.Latest), p.Remote.LockDays
 	lock := records.Lock{Mode: records.GovernanceMode, Created: start, Start: start, Days: days,
 		Expires: records.Millis(now.Latest.UTC().AddDate(0, 0, days))}
-	if p.Lock.Binds(now) {
+	if p.Lock.ExtendOnly(now) {
 		lock.Mode = records.ComplianceMode
 	} else if p.Lock.Mode == records.ComplianceMode && p.Lock.Protects(now) { // it continues cooling off
 		lock = records.Lock{Mode: records.ComplianceMode, Created: p.Lock.Created, Start: p.Lock.Start,

@@ -41,7 +41,7 @@ type Service struct {
 	log       *slog.Logger
 	raising   singleflight.Group // keyed by snapshot; see chargeBlock
 	// concurrency slots for copies that move data, whether a call or a controller makes them
-	copying *controller.Turns
+	copying *controller.FairSemaphore
 
 	queued  chan string            // the maps that the next call of FreeChunks checks with priority
 	checked atomic.Pointer[string] // the block map at which FreeChunks's round-robin scan stopped
@@ -58,7 +58,7 @@ func New(c Config) *Service {
 		scratch:   c.Scratch,
 		regions:   c.Regions,
 		log:       c.Logger,
-		copying:   controller.NewTurns(1, controller.SpareSlots),
+		copying:   controller.NewFairSemaphore(1, controller.SpareSlots),
 		queued:    make(chan string, maxQueued),
 	}
 	s.checked.Store(new(ids.New(ids.Snapshot))) // start at a random ID, so that frequent restarts do not starve any map

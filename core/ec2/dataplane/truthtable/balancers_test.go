@@ -223,7 +223,8 @@ func TestBalancersOutliveTheServer(t *testing.T) {
 			t.Errorf("the proxy's namespace reaches %s", to)
 		}
 	}
-	if got := testutil.MustGet(s.Balanced(raw.VPC))(t)[raw.ID]; got.Flows != 2 || got.Active != 2 || got.Bytes == 0 {
+	if got := testutil.MustGet(s.LoadBalancerStats(raw.VPC))(t)[raw.ID]; got.Flows != 2 || got.Active != 2 ||
+		got.Bytes == 0 {
 		t.Errorf("two flows were counted as %+v", got)
 	}
 
@@ -307,7 +308,7 @@ func TestKernelResetsIdleConnections(t *testing.T) {
 			tracked[k].Timeout -= seconds
 		}
 		testutil.Must(t, link.Track(ns, tracked))
-		return testutil.MustGet(s.Balanced(b.VPC))(t)[b.ID].Active
+		return testutil.MustGet(s.LoadBalancerStats(b.VPC))(t)[b.ID].Active
 	}
 	s.update(func(tx *balancer.Tx) error {
 		stored, err := tx.BalancerNamed("raw")

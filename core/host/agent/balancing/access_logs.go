@@ -28,10 +28,10 @@ type accessLog struct {
 	rescued sync.Map
 }
 
-// lastCall collects the metrics and the access log of a proxy that is about to exit.
-func (c *Controller) lastCall(ctx context.Context, s *served) {
+// flushProxy collects the metrics and the access log of a proxy that is about to exit.
+func (c *Controller) flushProxy(ctx context.Context, s *served) {
 	if now := s.inForce.Load(); now != nil {
-		c.recordTraffic(ctx, s, now, time.Now(), netfw.Balanced{})
+		c.recordTraffic(ctx, s, now, time.Now(), netfw.LoadBalancerStats{})
 	}
 	space := balancer.LogKinds * proxy.MaxFiles
 	for range s.rescued.Range {

@@ -62,7 +62,7 @@ type Config struct {
 // Controller serves the load balancers of a host. It is safe for concurrent use.
 type Controller struct {
 	cfg             Config
-	life            context.Context
+	lifetime        context.Context
 	balancers, logs *controller.Controller[string]
 	watchers        sync.WaitGroup
 
@@ -89,7 +89,7 @@ type served struct {
 	failures   int  // consecutive failures
 	looksUp    bool // serveLookups is running
 
-	counted *netfw.Balanced // kernel counters at the last collect; nil if unknown
+	counted *netfw.LoadBalancerStats // kernel counters at the last collect; nil if unknown
 }
 
 // state is a configuration and the health of its targets, by proxy.Member.Key.
@@ -100,7 +100,7 @@ type state struct {
 
 // New returns a Controller that works until life is done.
 func New(life context.Context, cfg Config) *Controller {
-	c := &Controller{cfg: cfg, life: life, served: map[string]*served{}}
+	c := &Controller{cfg: cfg, lifetime: life, served: map[string]*served{}}
 	account := func(_ context.Context, id string) (string, error) {
 		if s := c.find(id); s != nil {
 			return s.account, nil
@@ -207,19 +207,19 @@ func (c *Controller) ensure(f *network.Frontend) *served {
 		c.stopCollecting = c.cfg.Recorder.Collect(c.collect)
 	}
 	if c.served[f.ID] == nil {
-		c.served[f.ID] = &served{id: f.ID, account: f.Account, vpc: f.VPC, counted: new(netfw.Balanced),
+		c.served[f.ID] = &served{id: f.ID, account: f.Account, vpc: f.VPC, counted: new(netfw.LoadBalancerStats),
 			reports: c.reportsOf(f.Account),
 			proxy: proxy.Client{
 				Enter:   func(do func() error) error { return c.cfg.Driver.InBalancer(f.VPC, f.ID, do) },
 				Logger:  c.cfg.Logger,
-				Started: func(ctx context.Context, pid int) { c.group(ctx, f, pid) },
+				Started: func(ctx context.Context, pid int) { c.moveToCgroup(ctx, f, pid) },
 			}}
 		c.served[f.ID].stale.Store(true)
 	}
 	return c.served[f.ID]
 }
 
-func (c *Controller) group(ctx context.Context, f *network.Frontend, pid int) {
+func (c *Controller) moveToCgroup(ctx context.Context, f *network.Frontend, pid int) {
 	if c.cfg.Group == nil {
 		return
 	}
@@ -300,7 +300,7 @@ func (c *Controller) serve(ctx context.Context, s *served, f *network.Frontend, 
 	}
 	if !s.watched.Load() || !reflect.DeepEqual(s.configured, want.Config) {
 		err = errors.Join(c.cfg.HostNetwork.Serve(ctx, f),
-			s.proxy.Configure(ctx, want.Config, func() { c.lastCall(ctx, s) }))
+			s.proxy.Configure(ctx, want.Config, func() { c.flushProxy(ctx, s) }))
 		s.configured = want.Config
 		if err != nil {
 			s.configured = nil
@@ -342,11 +342,11 @@ func (c *Controller) setListeners(s *served, want *state) bool {
 
 // watchProxy enqueues a load balancer whenever the status of its proxy changes, and when the proxy exits.
 func (c *Controller) watchProxy(s *served) {
-	for s.proxy.Await(c.life) == nil {
+	for s.proxy.Await(c.lifetime) == nil {
 		c.balancers.AddNow(s.id)
-		controller.Sleep(c.life, pause)
+		controller.Sleep(c.lifetime, pause)
 	}
-	controller.Sleep(c.life, pause)
+	controller.Sleep(c.lifetime, pause)
 	s.watched.Store(false)
 	c.balancers.Add(s.id)
 }
@@ -357,7 +357,7 @@ func (c *Controller) Leaving(ctx context.Context) {
 	defer cancel()
 	for _, s := range c.all() {
 		if c.frontend(s.id) == nil {
-			c.lastCall(ctx, s)
+			c.flushProxy(ctx, s)
 		}
 	}
 }

@@ -12,11 +12,12 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// collect records the metrics of all load balancers for a minute. Driver.Balanced also expires idle connections.
+// collect records the metrics of all load balancers for a minute. Driver.LoadBalancerStats also expires idle
+// connections.
 func (c *Controller) collect(ctx context.Context, minute time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	byVPC := map[string]map[string]netfw.Balanced{}
+	byVPC := map[string]map[string]netfw.LoadBalancerStats{}
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	for _, s := range c.all() {
@@ -36,9 +37,10 @@ func (c *Controller) collect(ctx context.Context, minute time.Time) {
 			continue
 		}
 		if now.Balancer.Type == balancer.Network && byVPC[s.vpc] == nil {
-			byVPC[s.vpc], _ = c.cfg.Driver.Balanced(s.vpc) // on error, the counts carry over to the next minute
+			// On error, the counts carry over to the next minute.
+			byVPC[s.vpc], _ = c.cfg.Driver.LoadBalancerStats(s.vpc)
 		}
-		var kernel netfw.Balanced
+		var kernel netfw.LoadBalancerStats
 		if total, ok := byVPC[s.vpc][s.id]; ok {
 			kernel.Active = total.Active
 			if s.counted != nil && total.Flows >= s.counted.Flows &&
@@ -100,7 +102,9 @@ var counterNames = [...][2]string{
 }
 
 // recordTraffic records the proxy's and the kernel's traffic counters since the last call.
-func (c *Controller) recordTraffic(ctx context.Context, s *served, now *state, at time.Time, kernel netfw.Balanced) {
+func (c *Controller) recordTraffic(
+	ctx context.Context, s *served, now *state, at time.Time, kernel netfw.LoadBalancerStats,
+) {
 	byGroup, err := s.proxy.Collect(ctx)
 	if err != nil || byGroup[""] == nil {
 		return // reconcile deals with a proxy that fails

@@ -40,16 +40,16 @@ func (c *Controller) serveLookups(s *served) {
 	pace := rate.NewLimiter(lookupsPerSecond, lookupsPerSecond)
 	var calls errgroup.Group
 	calls.SetLimit(lookupsAtOnce)
-	for c.find(s.id) == s && pace.Wait(c.life) == nil {
-		q, err := s.proxy.Lookup(c.life)
+	for c.find(s.id) == s && pace.Wait(c.lifetime) == nil {
+		q, err := s.proxy.Lookup(c.lifetime)
 		r := s.records.Load()
 		if err != nil { // reconcile starts the proxy again
-			controller.Sleep(c.life, time.Second)
+			controller.Sleep(c.lifetime, time.Second)
 		} else if rule := r.authenticating[opt.Value(q).Rule]; rule != nil {
 			calls.Go(func() error {
 				secret := r.secrets[string(rule.SealedSecret)].Reveal()
 				providers := proxy.NewProviders(c.cfg.Egress.For(egress.IdentityProvider, r.balancer.Account))
-				return s.proxy.Reply(c.life, providers.Reply(c.life, q, &rule.Action, secret))
+				return s.proxy.Reply(c.lifetime, providers.Reply(c.lifetime, q, &rule.Action, secret))
 			})
 		}
 	}

@@ -49,7 +49,7 @@ func (p *plan) openNetworks() *network.Service {
 func (p *plan) follow(nets *network.Service) (*Network, *latest) {
 	l := &latest{networks: map[string]netfw.Network{}}
 	h := newHostNetwork(p, nets, l)
-	testutil.Must(p, h.FollowLocations(p.Context(), p.store))
+	testutil.Must(p, h.WatchLocations(p.Context(), p.store))
 	return h, l
 }
 

@@ -41,7 +41,7 @@ type Driver interface {
 	Sweep(ctx context.Context) ([]netfw.Leftover, error)
 	InBalancer(network, balancer string, f func() error) error
 	KillProxies(network, balancer string) error
-	Balanced(network string) (map[string]netfw.Balanced, error)
+	LoadBalancerStats(network string) (map[string]netfw.LoadBalancerStats, error)
 	Close() error
 }
 
@@ -69,10 +69,10 @@ type Network struct {
 	cfg       Config
 	log       *slog.Logger
 	driver    Driver                    // nil if VMs have no network
-	locations *hosting.Locations        // nil until FollowLocations, and if VMs have no network
+	locations *hosting.Locations        // nil until WatchLocations, and if VMs have no network
 	hasShare  bool                      // the host has only a partial metadata replica
 	reached   atomic.Pointer[time.Time] // when the host lease was last renewed
-	life      context.Context           // context for batches, which are shared by several callers
+	lifetime  context.Context           // context for batches, which are shared by several callers
 	flowLogs  *flowlog.Collector
 	batches   sync.WaitGroup
 	unplugged atomic.Pointer[map[string]bool] // the instances that lacked a tap at the last check
@@ -100,7 +100,8 @@ type Network struct {
 // New returns the network of a host, which works until life is done. driver is nil if VMs have no network.
 func New(life context.Context, driver Driver, cfg Config) *Network {
 	return &Network{
-		cfg: cfg, log: cfg.Logger, driver: driver, life: life, on: map[string]bool{}, applied: map[string]*appliedVPC{},
+		cfg: cfg, log: cfg.Logger, driver: driver, lifetime: life, on: map[string]bool{},
+		applied:   map[string]*appliedVPC{},
 		listeners: map[string]map[string][]netfw.Listener{},
 		flowLogs: flowlog.NewCollector(flowlog.Config{
 			Region: cfg.Region, ZoneID: cfg.Network.ZoneID, Counters: driver, Deliver: cfg.DeliverFlowLog,
@@ -109,11 +110,11 @@ func New(life context.Context, driver Driver, cfg Config) *Network {
 	}
 }
 
-// FollowLocations starts to track on which hosts the instances are. Call it before any instance joins the network.
-func (h *Network) FollowLocations(ctx context.Context, store kv.Store) (err error) {
+// WatchLocations starts to track on which hosts the instances are. Call it before any instance joins the network.
+func (h *Network) WatchLocations(ctx context.Context, store kv.Store) (err error) {
 	if h.driver != nil {
 		h.hasShare = kv.ShareOf(store) != nil
-		h.locations, err = hosting.FollowLocations(ctx, store, h.log)
+		h.locations, err = hosting.WatchLocations(ctx, store, h.log)
 	}
 	return err
 }
@@ -162,9 +163,9 @@ type appliedVPC struct {
 	holders map[netip.Addr]string // see addressHolders; nil without a plan
 }
 
-// gather is the minimum time between two full reconciliations, so that changes in quick succession are applied
-// together.
-const gather = 10 * time.Millisecond
+// minReconcileInterval is the minimum time between two full reconciliations, so that changes in quick succession are
+// applied together.
+const minReconcileInterval = 10 * time.Millisecond
 
 // Run applies changes of the cloud's network, such as those of security group rules, and repairs the host's network,
 // until ctx is done.
@@ -194,7 +195,7 @@ func (h *Network) followChanges(ctx context.Context) error {
 		return h.cfg.Network.ReportNATGateways(ctx, h.cfg.Host, func(*network.Interface) bool { return true })
 	}
 	h.mu.Lock()
-	current, wait := h.applyDeltas(ctx), gather-time.Since(h.compared)
+	current, wait := h.applyDeltas(ctx), minReconcileInterval-time.Since(h.compared)
 	h.mu.Unlock()
 	if current || wait > 0 && !controller.Sleep(ctx, wait) {
 		return ctx.Err()
@@ -268,7 +269,7 @@ func (h *Network) apply(ctx context.Context, membership map[string]bool) error {
 	if t == nil {
 		t = &applyBatch{done: make(chan struct{})}
 		h.next.batch = t
-		h.batches.Go(func() { h.joinBatch(t) })
+		h.batches.Go(func() { h.runQueuedBatch(t) })
 	}
 	t.membershipChanges = append(t.membershipChanges, membership)
 	h.next.Unlock()
@@ -281,14 +282,14 @@ func (h *Network) apply(ctx context.Context, membership map[string]bool) error {
 	}
 }
 
-// joinBatch waits until the previous batch has been applied, then applies t. Only closing the agent cancels it.
-func (h *Network) joinBatch(t *applyBatch) {
+// runQueuedBatch waits until the previous batch has been applied, then applies t. Only closing the agent cancels it.
+func (h *Network) runQueuedBatch(t *applyBatch) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.next.Lock()
 	h.next.batch = nil // later callers join the next batch
 	h.next.Unlock()
-	t.err = h.runBatch(h.life, t)
+	t.err = h.runBatch(h.lifetime, t)
 	close(t.done)
 }
 

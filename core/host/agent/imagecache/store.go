@@ -50,9 +50,9 @@ type Store struct {
 	log   *slog.Logger
 	cache *cache
 
-	warming   *controller.Turns // one image is warmed at a time, because its VM may need much memory
-	verifying keylock.Locks     // keyed by image
-	verified  sync.Map          // the warmStamp with which each warm image has last matched its checksums
+	warming   *controller.FairSemaphore // one image is warmed at a time, because its VM may need much memory
+	verifying keylock.Locks             // keyed by image
+	verified  sync.Map                  // the warmStamp with which each warm image has last matched its checksums
 }
 
 // OpenStore creates the directories of the cache, and removes the incomplete files that a crash has left.
@@ -61,7 +61,7 @@ func OpenStore(ctx context.Context, cfg StoreConfig) (*Store, error) {
 	s := &Store{
 		cfg: cfg, log: cfg.Logger,
 		cache:   newCache(diskspace.Disk{Dir: dir, Measure: cfg.Disk.Measure}, cfg.Objects, cfg.Hypervisor.Share),
-		warming: controller.NewTurns(1, 0),
+		warming: controller.NewFairSemaphore(1, 0),
 	}
 	if err := vm.PrepareDirs(ctx, cfg.Hypervisor, dir, cfg.Dir.Warm()); err != nil {
 		return nil, err
@@ -167,7 +167,7 @@ func (s *Store) Backing(ctx context.Context, v *records.Volume) (*hypervisor.Bac
 
 // copyOf returns the path of the host's copy of an unencrypted snapshot. It makes the copy if there is none.
 func (s *Store) copyOf(ctx context.Context, c *records.Content) (string, error) {
-	return s.cache.made(ctx, c.Snapshot, func(path string) error {
+	return s.cache.getOrCreate(ctx, c.Snapshot, func(path string) error {
 		return s.cfg.Creator.Create(ctx, &hypervisor.Disk{Path: path, Format: hypervisor.QCOW2}, c.SizeGiB, c)
 	})
 }

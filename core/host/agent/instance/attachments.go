@@ -68,7 +68,7 @@ func (c *Controller) attach(ctx context.Context, i *records.Instance, d records.
 		return c.cfg.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, true)
 	}
 	err := c.cfg.Files.plugDisk(ctx, i, d)
-	if errors.Is(err, volume.ErrElsewhere) { // the volume's arrival triggers another reconcile
+	if errors.Is(err, volume.ErrNotOnHost) { // the volume's arrival triggers another reconcile
 		return nil
 	}
 	if records.Problem(err) != "" || errors.Is(err, hypervisor.ErrNoCapacity) {

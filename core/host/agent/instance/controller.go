@@ -76,8 +76,8 @@ type Config struct {
 	// BootID identifies this boot of the host. Rebooted indicates that the instances were last started in another boot.
 	BootID   string
 	Rebooted bool
-	// GoingDown reports whether the host is shutting down.
-	GoingDown func(context.Context) bool
+	// ShuttingDown reports whether the host is shutting down.
+	ShuttingDown func(context.Context) bool
 	// Workers limits concurrent instance starts, and separately all other concurrent instance work. Accounts are served
 	// round-robin.
 	Workers int
@@ -93,9 +93,9 @@ type Controller struct {
 	cfg         Config
 	log         *slog.Logger
 	queue       *controller.Controller[ID]
-	rebooted    atomic.Bool         // the host was rebooted, and has yet to start its VMs again
-	screenshots *semaphore.Weighted // one at a time, because a screenshot may need much memory
-	migrations  *controller.Turns   // limits how many instances are sent to other hosts at a time
+	rebooted    atomic.Bool               // the host was rebooted, and has yet to start its VMs again
+	screenshots *semaphore.Weighted       // one at a time, because a screenshot may need much memory
+	migrations  *controller.FairSemaphore // limits how many instances are sent to other hosts at a time
 }
 
 // New returns a Controller that does nothing until Run is called.

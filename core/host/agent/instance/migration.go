@@ -26,7 +26,7 @@ import (
 //     the instance and of all its volumes. The transfer ends with both VMs paused, and the target resumes its VM only
 //     when its own reconcile reads that the instance is there.
 //  2. Each attempt has a number. The target accepts only calls with the number in the record, and FinishMove succeeds
-//     only for that number. The source ends the attempt by a commit before it resumes its guest (takeBack), so a
+//     only for that number. The source ends the attempt by a commit before it resumes its guest (revokeAccess), so a
 //     FinishMove that was still in flight can no longer take effect.
 //  3. The source holds the locks of all volumes throughout an attempt, and begins none while a snapshot or a
 //     modification is pending. So only the guest and the migration itself change the files.
@@ -66,7 +66,7 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 	case on(m) && (!c.cfg.Files.migratesLive() || i.State != records.Running):
 		return c.cfg.Hosting.FailMove(ctx, i, "the hypervisor cannot migrate it")
 	case on(m) && m.State == hypervisor.StatePaused: // possibly paused by an interrupted migration
-		_, err := c.takeBack(ctx, i)
+		_, err := c.abortMigration(ctx, i)
 		return errors.Join(err, pause(ctx, pollEvery))
 	case i.State == records.Running && (!on(m) || m.State != hypervisor.StateRunning):
 		return c.checkRunning(ctx, i, m)
@@ -86,7 +86,7 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 			return pause(ctx, pollEvery)
 		}
 		var err error
-		if i, err = c.takeBack(ctx, i); err != nil || i == nil || failed == nil || interrupted ||
+		if i, err = c.abortMigration(ctx, i); err != nil || i == nil || failed == nil || interrupted ||
 			!sameMigration(seen, i) {
 			return err
 		}
@@ -113,9 +113,9 @@ func pause(ctx context.Context, d time.Duration) error {
 	})
 }
 
-// takeBack aborts the current migration attempt and resumes the guest. If the instance has already moved, it returns
-// nil without resuming.
-func (c *Controller) takeBack(ctx context.Context, seen *records.Instance) (*records.Instance, error) {
+// revokeAccess aborts the current migration attempt and resumes the guest. If the instance has already moved, it
+// returns nil without resuming.
+func (c *Controller) abortMigration(ctx context.Context, seen *records.Instance) (*records.Instance, error) {
 	if err := c.cfg.Hosting.RetryMove(ctx, seen); err != nil {
 		return nil, err
 	}

@@ -156,7 +156,7 @@ func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *h
 		switch m.Reason {
 		case hypervisor.ReasonUser: // the agent exited between start and resume, or an administrator suspended the VM
 			return c.start(ctx, i, m)
-		case hypervisor.ReasonAsleep: // no API action could wake it later
+		case hypervisor.ReasonSuspendedToRAM: // no API action could wake it later
 			return c.resume(ctx, i)
 		case hypervisor.ReasonIOError:
 			err := controller.Idle(ctx, func() error {
@@ -186,7 +186,7 @@ func (c *Controller) replug(ctx context.Context, i *records.Instance) error {
 // is removed by a later call of reconcile, once the metadata store indicates that the instance is to be stopped or
 // terminated.
 func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
-	if c.cfg.GoingDown(ctx) { // the host shutdown may have killed the VM; it restarts after the boot
+	if c.cfg.ShuttingDown(ctx) { // the host shutdown may have killed the VM; it restarts after the boot
 		return nil
 	}
 	s := records.Observation{Kind: records.ObservedDestroyed}
@@ -265,7 +265,7 @@ func (c *Controller) restartForImage(ctx context.Context, i *records.Instance, m
 	defer c.queue.Add(ID(i.ID)) // for the next step
 	switch {
 	case on(m) && waits:
-		return c.stopGently(ctx, i)
+		return c.stopGracefully(ctx, i)
 	case waits:
 		return errors.Join(c.cfg.Network.Unplug(ctx, i.ID), c.cfg.Volumes.FreezeWhileOff(ctx, i))
 	case i.Desired == records.Running && (m == nil || m.State != hypervisor.StateRunning):
@@ -302,7 +302,7 @@ func (c *Controller) reboot(ctx context.Context, i *records.Instance) error {
 		func(ctx context.Context) error {
 			reset, err := c.cfg.Hypervisor.Reboot(ctx, i.ID, c.cfg.ShutdownTimeout)
 			if reset && err == nil {
-				c.reportPowerCut(ctx, i)
+				c.reportForcedPowerOff(ctx, i)
 			}
 			return err
 		})
@@ -320,8 +320,8 @@ func (c *Controller) report(ctx context.Context, i *records.Instance, s records.
 	return c.cfg.Hosting.Report(ctx, i.Account, i.ID, s)
 }
 
-// refuse reports that an instance cannot be started. It is for errors that another try would not resolve.
-func (c *Controller) refuse(ctx context.Context, i *records.Instance, err error) error {
+// failStart reports that an instance cannot be started. It is for errors that another try would not resolve.
+func (c *Controller) failStart(ctx context.Context, i *records.Instance, err error) error {
 	c.log.Error("an instance cannot be started", "instance", i.ID, "err", err)
 	if err := c.cfg.Hypervisor.Destroy(ctx, i.ID); err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
 		return err
@@ -340,7 +340,7 @@ func UserMessage(err error) string {
 		return records.Problem(err)
 	case errors.Is(err, hypervisor.ErrNoCapacity):
 		return "The host has insufficient capacity for the virtual machine"
-	case errors.Is(err, volume.ErrElsewhere):
+	case errors.Is(err, volume.ErrNotOnHost):
 		return "A volume is being transferred from another host"
 	case errors.Is(err, imagecache.ErrUnusable):
 		return "The image cannot be read"

@@ -42,7 +42,7 @@ func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervis
 		now, err := c.acquireStartSlot(ctx, i)
 		switch {
 		case isPermanent(err):
-			return c.refuse(ctx, i, err)
+			return c.failStart(ctx, i, err)
 		case err != nil, now == nil:
 			return err
 		}
@@ -57,7 +57,7 @@ func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervis
 		switch {
 		case err == nil:
 		case isPermanent(err):
-			return c.refuse(ctx, i, err)
+			return c.failStart(ctx, i, err)
 		default:
 			return err
 		}

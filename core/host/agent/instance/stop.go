@@ -21,7 +21,7 @@ func (c *Controller) stop(ctx context.Context, i *records.Instance, m *hyperviso
 		} else if i.Hibernated {
 			err = c.hibernate(ctx, i)
 		} else {
-			err = c.stopGently(ctx, i)
+			err = c.stopGracefully(ctx, i)
 		}
 		if err != nil {
 			return err
@@ -51,9 +51,9 @@ func (c *Controller) stop(ctx context.Context, i *records.Instance, m *hyperviso
 	return c.report(ctx, i, records.Observation{Kind: records.ObservedStopped})
 }
 
-// stopGently asks the guest to shut down, and tells the owner if the VM had to be powered off. Only SkipOsShutdown
+// stopGracefully asks the guest to shut down, and tells the owner if the VM had to be powered off. Only SkipOsShutdown
 // cuts the wait short. A termination does not, because volumes may outlive the instance.
-func (c *Controller) stopGently(ctx context.Context, i *records.Instance) error {
+func (c *Controller) stopGracefully(ctx context.Context, i *records.Instance) error {
 	skipped, err := c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Force },
 		func(ctx context.Context) error { return c.cfg.Hypervisor.Stop(ctx, i.ID, c.cfg.ShutdownTimeout) })
 	if skipped {
@@ -64,16 +64,16 @@ func (c *Controller) stopGently(ctx context.Context, i *records.Instance) error 
 	}
 	m, err := c.vmOf(ctx, i.ID)
 	if m != nil && m.Reason == hypervisor.ReasonDestroyed && i.HasRun {
-		c.reportPowerCut(ctx, i)
+		c.reportForcedPowerOff(ctx, i)
 	}
 	return err
 }
 
-// reportPowerCut reports a forced power-off. A failure is only logged, because repeating the step would reset a guest
-// once more.
-func (c *Controller) reportPowerCut(ctx context.Context, i *records.Instance) {
+// reportForcedPowerOff reports a forced power-off. A failure is only logged, because repeating the step would reset a
+// guest once more.
+func (c *Controller) reportForcedPowerOff(ctx context.Context, i *records.Instance) {
 	c.log.Info("a guest did not shut down in time and was powered off", "instance", i.ID)
-	if err := c.report(ctx, i, records.Observation{Kind: records.ObservedPowerCut}); err != nil {
+	if err := c.report(ctx, i, records.Observation{Kind: records.ObservedForcedPowerOff}); err != nil {
 		c.log.Warn("cannot record that a guest was powered off", "instance", i.ID, "err", err)
 	}
 }
@@ -99,7 +99,7 @@ func (c *Controller) hibernate(ctx context.Context, i *records.Instance) error {
 	if err := c.resume(ctx, i); err != nil && !errors.Is(err, diskspace.ErrFull) {
 		return err
 	}
-	return c.stopGently(ctx, i)
+	return c.stopGracefully(ctx, i)
 }
 
 // terminate removes all of an instance's resources from the host and then reports it as terminated.
@@ -107,7 +107,7 @@ func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hype
 	if on(m) {
 		var err error
 		if !i.Force && m.State != hypervisor.StateCrashed {
-			err = c.stopGently(ctx, i)
+			err = c.stopGracefully(ctx, i)
 		} else {
 			err = c.cfg.Hypervisor.Destroy(ctx, i.ID)
 		}

@@ -36,16 +36,16 @@ type StoreConfig struct {
 // Store keeps the files of instances on the host's disk, and transfers them between hosts. It is safe for concurrent
 // use.
 type Store struct {
-	cfg  StoreConfig
-	log  *slog.Logger
-	life context.Context // for work that must outlive the call that begins it
+	cfg      StoreConfig
+	log      *slog.Logger
+	lifetime context.Context // for work that must outlive the call that begins it
 	// keyed by instance; held while the instance is received, and while a migrated VM is removed
 	arrivals keylock.Locks
 }
 
 // NewStore returns a Store that works until life is done.
 func NewStore(life context.Context, cfg StoreConfig) *Store {
-	return &Store{cfg: cfg, log: cfg.Logger, life: life}
+	return &Store{cfg: cfg, log: cfg.Logger, lifetime: life}
 }
 
 func (st *Store) hasImage(src *records.Source) bool { return st.cfg.Images.Has(src) }

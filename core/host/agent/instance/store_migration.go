@@ -180,7 +180,7 @@ func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *records.Instanc
 	}
 	// Do not use ctx: a VM that started after this call returned would never be removed. Closing c cancels the
 	// operation.
-	if err := st.cfg.Hypervisor.Restore(st.life, spec, &frames{c: c}); err != nil {
+	if err := st.cfg.Hypervisor.Restore(st.lifetime, spec, &frames{c: c}); err != nil {
 		return err
 	}
 	flows, err := c.Receive(nil)

@@ -111,13 +111,13 @@ func (v *Inventory) Apply(ev kv.Event) (changed bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, key := range ev.Deletes {
-		changed = v.note(key, nil) || changed
+		changed = v.record(key, nil) || changed
 	}
 	for n, p := range ev.Puts {
 		if ev.Revision(n) == 0 { // the summary of another host's row
 			p.Value = nil
 		}
-		changed = v.note(p.Key, p.Value) || changed
+		changed = v.record(p.Key, p.Value) || changed
 	}
 	return changed
 }
@@ -125,9 +125,9 @@ func (v *Inventory) Apply(ev kv.Event) (changed bool) {
 // idAt is where the id begins in the key of an instance or a volume.
 const idAt = len(records.InstancePrefix) + records.AccountIDLength
 
-// note queues a changed row for decoding if it may concern this host, and reports whether it did. value is nil for a
+// record queues a changed row for decoding if it may concern this host, and reports whether it did. value is nil for a
 // deleted row.
-func (v *Inventory) note(key, value []byte) bool {
+func (v *Inventory) record(key, value []byte) bool {
 	if len(key) < idAt || !records.IsInstanceOrVolume(key) {
 		return false
 	}

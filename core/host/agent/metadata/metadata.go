@@ -112,8 +112,8 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 	return m, nil
 }
 
-// Identified returns the subset of an instance's metadata that appears in its identity document.
-func Identified(i *records.Instance, region string) *imds.Instance {
+// IdentityMetadata returns the subset of an instance's metadata that appears in its identity document.
+func IdentityMetadata(i *records.Instance, region string) *imds.Instance {
 	m := &imds.Instance{
 		ID: i.ID, AccountID: i.Account, ImageID: i.Image, InstanceType: i.Type, Architecture: i.Architecture,
 		Launched: records.Time(i.Launched), Region: region, AvailabilityZone: i.Zone,

@@ -124,21 +124,21 @@ func (m *Monitor) watch(ctx context.Context) {
 				full = now
 				m.reports.Add(controller.Singleton{})
 			}
-			err = m.look(ctx, s)
+			err = m.checkVolumes(ctx, s)
 		}
-		m.cfg.Metrics.NoteRound("host-disk", err)
+		m.cfg.Metrics.RecordRound("host-disk", err)
 		if err != nil && ctx.Err() == nil && err.Error() != lastProblem {
 			lastProblem = err.Error()
 			m.cfg.Logger.Warn("cannot prevent volumes from filling the disk", "err", err)
 		}
 		// A host with many files spends at most half a CPU core on listing them.
-		pause = max(s.NextLook(diskspace.Shared), minInterval, min(time.Since(began), callTimeout))
+		pause = max(s.NextCheck(diskspace.Shared), minInterval, min(time.Since(began), callTimeout))
 	}
 }
 
-// look checks disk usage. It puts volumes on hold that grew while space was short, and releases those that may grow
-// again.
-func (m *Monitor) look(ctx context.Context, s diskspace.Space) (err error) {
+// checkVolumes checks disk usage. It puts volumes on hold that grew while space was short, and releases those that may
+// grow again.
+func (m *Monitor) checkVolumes(ctx context.Context, s diskspace.Space) (err error) {
 	if s.Above(diskspace.Shared) >= hysteresis {
 		m.volumes, m.sizes, m.byAccount, m.listedAt = nil, nil, nil, time.Time{}
 		m.release(s)

@@ -37,10 +37,10 @@ type Controller struct {
 	reporter reporter
 	orphans  atomic.Pointer[[]string]
 
-	locks     keylock.Locks     // keyed by volume (see Lock), and by instance while its guest agent is used
-	syncing   keylock.Locks     // keyed by volume; held while its mirror is synchronized
-	uploads   *controller.Turns // limits how many snapshots are stored at a time
-	quiescing *controller.Turns // limits how many guests are frozen at a time
+	locks     keylock.Locks             // keyed by volume (see Lock), and by instance while its guest agent is used
+	syncing   keylock.Locks             // keyed by volume; held while its mirror is synchronized
+	uploads   *controller.FairSemaphore // limits how many snapshots are stored at a time
+	quiescing *controller.FairSemaphore // limits how many guests are frozen at a time
 
 	thaws                       *controller.Controller[guest]
 	volumes, snapshots, mirrors *controller.Controller[ID]
@@ -51,16 +51,16 @@ type Controller struct {
 func New(cfg Config) *Controller {
 	c := &Controller{
 		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger},
-		uploads: diskfile.NewTransfers(), quiescing: controller.NewTurns(quiesceSlots, controller.SpareSlots),
+		uploads: diskfile.NewTransfers(), quiescing: controller.NewFairSemaphore(quiesceSlots, controller.SpareSlots),
 	}
 	c.thaws = c.newThawQueue()
 	c.volumes = c.newQueue("volume", c.reconcileVolume, c.accountOf)
-	c.snapshots = c.newQueue("volume-snapshot", mostlyWaits(c.reconcileSnapshots), nil)
+	c.snapshots = c.newQueue("volume-snapshot", withoutWorkerSlot(c.reconcileSnapshots), nil)
 	var stale []controller.Source[ID]
 	if _, none := cfg.Files.(NoFiles); !none {
 		stale = append(stale, controller.Resync(mirrorCheck, c.listStaleMirrors))
 	}
-	c.mirrors = c.newQueue("volume-mirror", mostlyWaits(c.reconcileMirror), nil, stale...)
+	c.mirrors = c.newQueue("volume-mirror", withoutWorkerSlot(c.reconcileMirror), nil, stale...)
 	c.placement = c.newJob("volume-placement", c.enqueueMirrors)
 	c.departures = c.newJob("volume-departure", c.removeDeparted)
 	return c
@@ -76,7 +76,7 @@ func (c *Controller) newQueue(
 		Name: name, Workers: c.cfg.Workers, Account: account, Sources: sources, Logger: c.log, Metrics: c.cfg.Metrics,
 		Reconcile: func(ctx context.Context, id ID) (controller.Result, error) {
 			err := f(ctx, string(id))
-			if errors.Is(err, ErrElsewhere) { // the volume has moved to another host
+			if errors.Is(err, ErrNotOnHost) { // the volume has moved to another host
 				err = nil
 			}
 			return controller.Result{}, err
@@ -95,8 +95,8 @@ func (c *Controller) newJob(name string, f func(context.Context) error) *control
 	})
 }
 
-// mostlyWaits exempts f from the limit on workers. It is for transfers, which have their own concurrency limits.
-func mostlyWaits(f step) step {
+// withoutWorkerSlot exempts f from the limit on workers. It is for transfers, which have their own concurrency limits.
+func withoutWorkerSlot(f step) step {
 	return func(ctx context.Context, id string) error {
 		return controller.Idle(ctx, func() error { return f(ctx, id) })
 	}
@@ -264,8 +264,8 @@ func (c *Controller) checkFiles(ctx context.Context, account, id, instance strin
 			return err
 		}
 	}
-	v, err := c.reporter.own(ctx, account, id)
-	if errs.KindOf(err) == errs.NotFound || errors.Is(err, ErrElsewhere) || err == nil && v.Deleting {
+	v, err := c.reporter.localVolume(ctx, account, id)
+	if errs.KindOf(err) == errs.NotFound || errors.Is(err, ErrNotOnHost) || err == nil && v.Deleting {
 		return nil
 	} else if err != nil {
 		return err

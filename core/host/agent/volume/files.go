@@ -60,7 +60,7 @@ func NewNoFiles(host string, services Services, log *slog.Logger) NoFiles {
 }
 
 func (n NoFiles) open(ctx context.Context, account, id string) (*stack, error) {
-	v, err := n.reporter.own(ctx, account, id)
+	v, err := n.reporter.localVolume(ctx, account, id)
 	if err != nil {
 		return nil, err
 	}

@@ -188,8 +188,8 @@ func (s *stack) disk(skip int) *hypervisor.Disk {
 	return d
 }
 
-// from returns the number of layers numbered n or higher. n must be above Bottom.
-func (s *stack) from(n uint32) int {
+// countFrom returns the number of layers numbered n or higher. n must be above Bottom.
+func (s *stack) countFrom(n uint32) int {
 	return slices.IndexFunc(s.numbers, func(have uint32) bool { return have < n })
 }
 

@@ -70,7 +70,7 @@ func (c *Controller) SyncMirror(ctx context.Context, v *records.Volume) error {
 		return err
 	}
 	defer release()
-	if v, err = c.reporter.own(ctx, v.Account, v.ID); err != nil {
+	if v, err = c.reporter.localVolume(ctx, v.Account, v.ID); err != nil {
 		return err
 	}
 	return c.cfg.Files.syncMirror(ctx, v)
@@ -99,8 +99,8 @@ func (c *Controller) handOver(ctx context.Context, v *records.Volume) error {
 
 // CheckIdle returns ErrBusy if a volume has work that must end before its instance migrates.
 func (c *Controller) CheckIdle(ctx context.Context, account, id string) error {
-	v, err := c.reporter.own(ctx, account, id)
-	if errors.Is(err, ErrElsewhere) || err == nil && (len(v.PendingSnapshots) > 0 || v.Modifying()) {
+	v, err := c.reporter.localVolume(ctx, account, id)
+	if errors.Is(err, ErrNotOnHost) || err == nil && (len(v.PendingSnapshots) > 0 || v.Modifying()) {
 		return ErrBusy
 	}
 	return err
@@ -109,7 +109,7 @@ func (c *Controller) CheckIdle(ctx context.Context, account, id string) error {
 // PrepareMigration makes sure that a volume has its files, and selects its mirror host again. For the volume of a
 // migrating instance the choice is the target, if the volume can go there. The caller holds the volume's lock.
 func (c *Controller) PrepareMigration(ctx context.Context, account, id string) (*records.Volume, error) {
-	v, err := c.reporter.own(ctx, account, id)
+	v, err := c.reporter.localVolume(ctx, account, id)
 	if err != nil {
 		return nil, err
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 )
 
-// ErrElsewhere is the error for a volume that this host does not have yet, or no longer.
-var ErrElsewhere = errors.New("agent: the volume is on another host")
+// ErrNotOnHost is the error for a volume that this host does not have yet, or no longer.
+var ErrNotOnHost = errors.New("agent: the volume is on another host")
 
 // ErrBusy means that a migration has to wait for a volume.
 var ErrBusy = errors.New("agent: the volume is busy with another operation")
@@ -28,11 +28,11 @@ type reporter struct {
 	log     *slog.Logger
 }
 
-// own reads a volume's record. It returns ErrElsewhere unless the volume is on this host.
-func (r reporter) own(ctx context.Context, account, id string) (*records.Volume, error) {
+// localVolume reads a volume's record. It returns ErrNotOnHost unless the volume is on this host.
+func (r reporter) localVolume(ctx context.Context, account, id string) (*records.Volume, error) {
 	v, err := r.compute.Hosting.Volume(ctx, account, id)
 	if err == nil && v.Host != r.host {
-		return nil, fmt.Errorf("%w: %s", ErrElsewhere, id)
+		return nil, fmt.Errorf("%w: %s", ErrNotOnHost, id)
 	}
 	return v, err
 }
@@ -46,7 +46,7 @@ func (r reporter) reportOpened(ctx context.Context, v *records.Volume, err error
 	case problem != "" && v.Error == "" && (v.Creating || errors.Is(err, errLost)):
 		r.log.Error("a volume cannot be used", "volume", v.ID, "err", err)
 		if v.Protected() { // the mirror takes over and copies the volume back
-			err = ErrElsewhere
+			err = ErrNotOnHost
 		}
 		err = cmp.Or(r.compute.Hosting.VolumeCreated(ctx, v, problem), err)
 	}

@@ -48,14 +48,14 @@ type Store struct {
 	cfg      StoreConfig
 	log      *slog.Logger
 	reporter reporter
-	life     context.Context // for connections that outlive the call that opens them
+	lifetime context.Context // for connections that outlive the call that opens them
 	work     sync.WaitGroup
 	socket   string // NBD socket for snapshots and mirrored layers; empty if there is none
 
 	// roles locks a volume while its mirror is received or removed, and while its volumemirror.Set is created. So a
 	// host closes the previous host's connection before it takes over a volume.
 	roles     keylock.Locks
-	transfers *controller.Turns // limits how many volumes are compared with another host at a time
+	transfers *controller.FairSemaphore // limits how many volumes are compared with another host at a time
 
 	mu       sync.Mutex
 	sets     map[string]*volumemirror.Set // sets of the mirrored volumes of this host
@@ -76,7 +76,7 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 		return nil, fmt.Errorf("create the directory for write-intent logs: %w", err)
 	}
 	return &Store{
-		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger}, life: life,
+		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger}, lifetime: life,
 		transfers: diskfile.NewTransfers(),
 		sets:      map[string]*volumemirror.Set{}, arriving: map[string]*records.Volume{},
 	}, nil
@@ -101,7 +101,7 @@ func (st *Store) Disk(ctx context.Context, account, id string) (*hypervisor.Disk
 }
 
 func (st *Store) open(ctx context.Context, account, id string) (*stack, error) {
-	v, err := st.reporter.own(ctx, account, id)
+	v, err := st.reporter.localVolume(ctx, account, id)
 	if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,7 @@ const maxSocketPath = 107
 // StartExports starts to serve NBD: the snapshot of a volume that is being filled, under the volume's id, and the files
 // of mirrored volumes, under their paths. Call it before any volume is opened.
 func (st *Store) StartExports() error {
-	ctx := st.life
+	ctx := st.lifetime
 	path := st.cfg.Dir.ExportSocket()
 	if len(path+hostfs.Partial) > maxSocketPath {
 		st.log.Warn("the path of the instance directory is too long for a socket; a volume from a snapshot cannot be "+
@@ -213,7 +213,7 @@ func (l *layer) change(ctx context.Context, f func(*volumemirror.Set) error) err
 	}
 	err := f(l.set.Load())
 	// These errors are expected, because the emulator of a migrated guest flushes when it exits.
-	left := errors.Is(err, ErrElsewhere) || errors.Is(err, volumemirror.ErrClosed)
+	left := errors.Is(err, ErrNotOnHost) || errors.Is(err, volumemirror.ErrClosed)
 	if err != nil && ctx.Err() == nil && !left {
 		l.store.log.Warn("a mirrored volume cannot be written", "volume", l.volume.ID, "err", err)
 	}

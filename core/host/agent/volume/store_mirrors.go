@@ -53,7 +53,7 @@ func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*volumemirror
 	}
 	// Check ownership before locking, so that a delayed call cannot close the connection from the volume's current
 	// host.
-	if _, err := st.reporter.own(ctx, v.Account, v.ID); err != nil {
+	if _, err := st.reporter.localVolume(ctx, v.Account, v.ID); err != nil {
 		return nil, err
 	}
 	release, err := st.roles.Acquire(ctx, nil, v.ID)
@@ -65,7 +65,7 @@ func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*volumemirror
 		return set, nil
 	}
 	// An outdated InSync would make the set take missed writes for corruption.
-	if v, err = st.reporter.own(kv.AllowStale(ctx, false), v.Account, v.ID); err != nil {
+	if v, err = st.reporter.localVolume(kv.AllowStale(ctx, false), v.Account, v.ID); err != nil {
 		return nil, err
 	}
 	if err := st.localFailure(v); err != nil {
@@ -103,7 +103,7 @@ func (st *Store) localFailure(v *records.Volume) error {
 
 func (st *Store) newSet(v *records.Volume) *volumemirror.Set {
 	return volumemirror.NewSet(st.mirrorFiles(v.ID), func(ctx context.Context) error {
-		now, err := st.reporter.own(ctx, v.Account, v.ID)
+		now, err := st.reporter.localVolume(ctx, v.Account, v.ID)
 		if err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func (st *Store) syncMirror(ctx context.Context, v *records.Volume) error {
 		return err
 	}
 	return st.transfers.Do(ctx, func() error {
-		c, err := st.callMirrorHost(st.life, v)
+		c, err := st.callMirrorHost(st.lifetime, v)
 		if err != nil {
 			return err
 		}
@@ -204,7 +204,7 @@ func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, r
 		return err
 	}
 	if v.Mirrored {
-		fetch.Go(func() { st.standBy(controller.ForAccount(ctx, account), v) })
+		fetch.Go(func() { st.prefetchImage(controller.ForAccount(ctx, account), v) })
 	}
 	return st.mirrorFiles(id).Serve(c)
 }
@@ -227,9 +227,9 @@ func (st *Store) expectedMirror(ctx context.Context, from, account, id string, e
 	return v, err
 }
 
-// standBy prefetches a mirror's backing image, so that a failover need not wait for it. It also removes the volume's
-// key from the hypervisor, because a mirror needs none.
-func (st *Store) standBy(ctx context.Context, v *records.Volume) {
+// prefetchImage prefetches a mirror's backing image, so that a failover need not wait for it. It also removes the
+// volume's key from the hypervisor, because a mirror needs none.
+func (st *Store) prefetchImage(ctx context.Context, v *records.Volume) {
 	err := st.ForgetKeys(ctx, v.Account, v.ID)
 	if _, fetched := st.backingOf(ctx, v); errors.Join(err, fetched) != nil && ctx.Err() == nil {
 		st.log.Warn("a mirror is not prepared for a recovery", "volume", v.ID, "err", errors.Join(err, fetched))

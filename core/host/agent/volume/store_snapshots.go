@@ -42,7 +42,7 @@ func (st *Store) storeSnapshot(ctx context.Context, s *stack, f records.Freeze) 
 	switch {
 	case s.MultiAttach:
 	case f.Layer > s.Bottom && slices.Contains(s.numbers, f.Layer):
-		d = s.disk(s.from(f.Layer))
+		d = s.disk(s.countFrom(f.Layer))
 	default:
 		return st.cfg.Compute.Snapshots.FailSnapshot(ctx, f.Snapshot, errLost.Msg)
 	}
@@ -56,7 +56,7 @@ func (st *Store) storeSnapshot(ctx context.Context, s *stack, f records.Freeze) 
 	err := st.reporter.uploadSnapshot(ctx, f.Snapshot, parent, func(changed bool) (b chunk.Source, err error) {
 		layers := 0
 		if changed {
-			layers = s.from(s.LastSnapshot.Layer) - s.from(f.Layer)
+			layers = s.countFrom(s.LastSnapshot.Layer) - s.countFrom(f.Layer)
 		}
 		if b.List, err = image.Blocks(ctx, d, chunk.Size, layers); err == nil {
 			b.Disk, err = s.openFrozen(ctx, d)

@@ -56,10 +56,10 @@ func invalid(format string, args ...any) *errs.E {
 // claims holds the claims that STS interprets.
 type claims struct {
 	jwt.Claims
-	Party          string   `json:"azp"`
-	SourceIdentity string   `json:"https://aws.amazon.com/source_identity"`
-	Transitive     []string `json:"https://aws.amazon.com/tags/transitive_tag_keys"`
-	Tags           struct {
+	AuthorizedParty string   `json:"azp"`
+	SourceIdentity  string   `json:"https://aws.amazon.com/source_identity"`
+	Transitive      []string `json:"https://aws.amazon.com/tags/transitive_tag_keys"`
+	Tags            struct {
 		Values     map[string][]string `json:"principal_tags"`
 		Transitive []string            `json:"transitive_tag_keys"`
 	} `json:"https://aws.amazon.com/tags"`
@@ -87,8 +87,8 @@ func (v *Verifier) Verify(
 			t.Claims(k.Key) == nil
 	})
 	audiences := c.Audience
-	if c.Party != "" { // as in AWS, the authorized party replaces the audience
-		audiences = []string{c.Party}
+	if c.AuthorizedParty != "" { // as in AWS, the authorized party replaces the audience
+		audiences = []string{c.AuthorizedParty}
 	}
 	i := slices.IndexFunc(audiences, func(a string) bool { return slices.Contains(p.ClientIDs, a) })
 	switch now := time.Now(); {

@@ -46,9 +46,9 @@ type test struct {
 	valid   func(want string) bool
 }
 
-// tests returns the test of an operator in canonical spelling. A negated operator has the test of the positive one: it
-// is true if no value of the policy matches.
-func tests(name string) (test, bool) {
+// operatorTest returns the test of an operator in canonical spelling. A negated operator has the test of the positive
+// one: it is true if no value of the policy matches.
+func operatorTest(name string) (test, bool) {
 	switch name {
 	case "StringEquals", "StringNotEquals":
 		return test{negated: name == "StringNotEquals", compare: func(h, w string) bool { return h == w }}, true
@@ -101,7 +101,7 @@ func (c *Condition) holds(r *Request, effect Effect, variables bool) bool {
 	if c.Operator.Test == "Null" {
 		return len(c.Values) > 0 && strings.EqualFold(c.Values[0], "true") != present
 	}
-	t, ok := tests(c.Operator.Test)
+	t, ok := operatorTest(c.Operator.Test)
 	if !ok {
 		return false
 	}
@@ -117,18 +117,18 @@ func (c *Condition) holds(r *Request, effect Effect, variables bool) bool {
 		every = effect == Allow
 	}
 	for _, v := range have {
-		if c.one(&t, v, r, variables) != every {
+		if c.matchValue(&t, v, r, variables) != every {
 			return !every
 		}
 	}
 	return every
 }
 
-// one compares one value of the request with all values of the policy.
-func (c *Condition) one(t *test, v string, r *Request, variables bool) bool {
+// matchValue compares one value of the request with all values of the policy.
+func (c *Condition) matchValue(t *test, v string, r *Request, variables bool) bool {
 	hit := false
 	for _, w := range c.Values {
-		if !r.affordText(w, v) || t.valid != nil && !r.afford(stepsOfParse+len(v)/2) {
+		if !r.chargeText(w, v) || t.valid != nil && !r.charge(stepsOfParse+len(v)/2) {
 			return false
 		}
 		if !t.arn && !strings.Contains(w, "${") { // the usual case needs no allocation
@@ -138,7 +138,7 @@ func (c *Condition) one(t *test, v string, r *Request, variables bool) bool {
 			continue
 		}
 		p, ok := expand(w, v, r, variables)
-		if !ok || !r.affordPattern(p, v) {
+		if !ok || !r.chargePattern(p, v) {
 			continue
 		}
 		switch {

@@ -71,7 +71,7 @@ func (s *Statement) EucalyptusRestriction() string {
 		patterns = slices.Clone(s.Resources)
 	}
 	for _, c := range s.Conditions {
-		if t, _ := tests(c.Operator.Test); s.restricts(t.negated) {
+		if t, _ := operatorTest(c.Operator.Test); s.restricts(t.negated) {
 			patterns = append(patterns, c.Values...)
 		}
 	}

@@ -399,7 +399,7 @@ func parseOperator(name string) (Operator, test, error) {
 	if r, ok := strings.CutSuffix(rest, "IfExists"); ok {
 		op.IfExists, rest = true, r
 	}
-	t, ok := tests(rest)
+	t, ok := operatorTest(rest)
 	if !ok || rest == "Null" && (op.IfExists || op.Set != SingleValue) {
 		return op, t, malformed("Invalid Condition type : %s", name)
 	}

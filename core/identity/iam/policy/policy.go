@@ -136,7 +136,7 @@ func (r *Request) values(key string) []string {
 	if v, ok := r.Context[key]; ok || r.Keys == nil {
 		return v
 	}
-	r.afford(stepsOfKey) // the caller's next afford detects an overrun
+	r.charge(stepsOfKey) // the caller's next afford detects an overrun
 	return r.Keys.Values(key)
 }
 
@@ -191,7 +191,7 @@ func (d *Document) evaluate(r *Request) Decision {
 		return ImplicitDeny
 	}
 	out := ImplicitDeny
-	for i := 0; i < len(d.Statements) && r.afford(1); i++ {
+	for i := 0; i < len(d.Statements) && r.charge(1); i++ {
 		s := &d.Statements[i]
 		if s.literal > 0 && !strings.HasPrefix(r.Resource, s.Resources[0][:s.literal]) ||
 			!s.matches(r, d.Version == Version2012) {
@@ -229,7 +229,7 @@ func isForOperators(action string) bool {
 func (s *Statement) hasAction(r *Request) bool {
 	matches := func(p string) bool {
 		ok, steps := matchAction(p, r.Action)
-		return r.afford(steps) && ok
+		return r.charge(steps) && ok
 	}
 	// Operator actions need an explicit "aureole:" pattern. Policies written for AWS often allow "*" or use NotAction,
 	// but mean to grant access to only one account.
@@ -243,7 +243,7 @@ func (s *Statement) hasAction(r *Request) bool {
 
 func (s *Statement) hasPrincipal(r *Request) bool {
 	p := &r.Principal
-	if ps := s.Principal; ps != nil && !r.afford(stepsOfItem*len(ps.AWS)+len(ps.Canonical)+len(ps.Service)) {
+	if ps := s.Principal; ps != nil && !r.charge(stepsOfItem*len(ps.AWS)+len(ps.Canonical)+len(ps.Service)) {
 		return false
 	}
 	if p.ByName && s.Effect == Allow {
@@ -258,20 +258,20 @@ func (s *Statement) hasPrincipal(r *Request) bool {
 func (s *Statement) hasResource(r *Request, variables bool) bool {
 	return len(s.Resources) == 0 || s.NotResource != matchAny(s.Resources, func(p string) bool {
 		if !variables || strings.IndexByte(p, '$') < 0 {
-			return r.affordText(p, r.Resource) && Matches(p, r.Resource)
+			return r.chargeText(p, r.Resource) && Matches(p, r.Resource)
 		}
 		pat, ok := expand(p, r.Resource, r, variables)
 		if !ok { // an unresolved variable allows nothing, not even through NotResource
 			return s.NotResource && s.Effect == Allow
 		}
-		return r.affordPattern(pat, r.Resource) && pat.match(r.Resource)
+		return r.chargePattern(pat, r.Resource) && pat.match(r.Resource)
 	})
 }
 
 // failedCondition returns the first condition that is false, or nil.
 func (s *Statement) failedCondition(r *Request, variables bool) *Condition {
 	for i := range s.Conditions {
-		if !r.afford(stepsOfItem) || !s.Conditions[i].holds(r, s.Effect, variables) {
+		if !r.charge(stepsOfItem) || !s.Conditions[i].holds(r, s.Effect, variables) {
 			return &s.Conditions[i]
 		}
 	}

@@ -15,12 +15,12 @@ func (d *Document) Public() bool {
 	}
 	for i := range d.Statements {
 		s := &d.Statements[i]
-		if s.Effect != Allow || s.Principal == nil || !s.NotPrincipal && !s.Principal.everybody() {
+		if s.Effect != Allow || s.Principal == nil || !s.NotPrincipal && !s.Principal.isWildcard() {
 			continue
 		}
 		fixed := false
 		for j := range s.Conditions {
-			fixed = fixed || s.Conditions[j].fixes()
+			fixed = fixed || s.Conditions[j].limitsToFixedValues()
 		}
 		if !fixed {
 			return true
@@ -29,7 +29,7 @@ func (d *Document) Public() bool {
 	return false
 }
 
-func (ps *PrincipalSet) everybody() bool {
+func (ps *PrincipalSet) isWildcard() bool {
 	if ps.Any {
 		return true
 	}
@@ -51,8 +51,8 @@ var fixingKeys = map[string]bool{
 	"s3:dataaccesspointaccount": true,
 }
 
-// fixes reports whether the condition limits the caller or the origin of requests to fixed values.
-func (c *Condition) fixes() bool {
+// limitsToFixedValues reports whether the condition limits the caller or the origin of requests to fixed values.
+func (c *Condition) limitsToFixedValues() bool {
 	if !fixingKeys[c.Key] || c.Operator.IfExists || c.Operator.Set == ForAllValues || len(c.Values) == 0 {
 		return false
 	}

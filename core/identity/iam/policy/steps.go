@@ -29,30 +29,30 @@ func (r *Request) begin() {
 	}
 }
 
-// afford charges steps to the work budget, and reports whether the decision may continue.
-func (r *Request) afford(steps int) bool {
+// charge charges steps to the work budget, and reports whether the decision may continue.
+func (r *Request) charge(steps int) bool {
 	if r.steps <= r.end {
 		r.steps += steps
 	}
 	return r.steps <= r.end
 }
 
-// affordText is like afford, with the cost of comparing a policy value with subject.
-func (r *Request) affordText(value, subject string) bool {
+// chargeText is like afford, with the cost of comparing a policy value with subject.
+func (r *Request) chargeText(value, subject string) bool {
 	searches := strings.IndexByte(value, '*') != strings.LastIndexByte(value, '*')
 	switch {
 	case strings.IndexByte(value, '?') >= 0:
-		return r.afford(stepsOfPattern(len(value), searches, subject))
+		return r.charge(stepsOfPattern(len(value), searches, subject))
 	case searches:
-		return r.afford(len(value) + len(subject))
+		return r.charge(len(value) + len(subject))
 	}
-	return r.afford(1 + (len(value)+len(subject))/8) // package strings compares eight bytes at a time
+	return r.charge(1 + (len(value)+len(subject))/8) // package strings compares eight bytes at a time
 }
 
-// affordPattern is affordText for a compiled pattern.
-func (r *Request) affordPattern(p pattern, subject string) bool {
+// chargePattern is chargeText for a compiled pattern.
+func (r *Request) chargePattern(p pattern, subject string) bool {
 	searches := slices.Contains(p[slices.Index(p, wildMany)+1:], wildMany)
-	return r.afford(stepsOfPattern(len(p), searches, subject))
+	return r.charge(stepsOfPattern(len(p), searches, subject))
 }
 
 // stepsOfPattern returns the steps of pattern.match. A pattern searches if it has a piece between two stars.

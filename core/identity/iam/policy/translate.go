@@ -201,7 +201,7 @@ func (t Translation) conditions(s *Statement) ([]Condition, error) {
 }
 
 func (t Translation) conditionValue(s *Statement, c *Condition, value string) ([]string, error) {
-	operator, _ := tests(c.Operator.Test)
+	operator, _ := operatorTest(c.Operator.Test)
 	restricts := s.restricts(operator.negated)
 	switch c.Key {
 	case "aws:requestedregion":

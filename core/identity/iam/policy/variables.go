@@ -16,7 +16,7 @@ const extraLength = 256
 // The pattern is meant to be compared with subject. Values are truncated once they are too long to match subject,
 // because a policy may repeat a long value thousands of times.
 func expand(s, subject string, r *Request, variables bool) (pattern, bool) {
-	if !r.afford(stepsOfRune * len(s)) {
+	if !r.charge(stepsOfRune * len(s)) {
 		return nil, false
 	}
 	if !variables || !strings.Contains(s, "${") {
@@ -44,7 +44,7 @@ func expand(s, subject string, r *Request, variables bool) (pattern, bool) {
 		}
 		value, ok := variable(s[i+2:i+end], r)
 		length := min(len(value), max(remaining, 0))
-		if !ok || !r.afford(stepsOfRune*length) {
+		if !ok || !r.charge(stepsOfRune*length) {
 			return nil, false
 		}
 		p = slices.Grow(p, length)

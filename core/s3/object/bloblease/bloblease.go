@@ -73,7 +73,7 @@ func New(cfg Config) *Table { return &Table{cfg: cfg, holders: map[lease]int{}} 
 // Shared reports whether other nodes may be using the metadata store. A server can join a cluster while it runs.
 func (t *Table) Shared() bool {
 	store, knows := t.cfg.Store.(kv.Shared)
-	return t.cfg.Node != "" && !(knows && store.Alone())
+	return t.cfg.Node != "" && !(knows && store.Standalone())
 }
 
 // Run renews the leases of this node until ctx is done.

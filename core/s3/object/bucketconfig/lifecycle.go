@@ -131,8 +131,8 @@ func nextMidnight(t time.Time) time.Time {
 	return m
 }
 
-// ends returns the time at which a current version expires by the rule; false if it never does.
-func (e *Expiration) ends(d Day, modified time.Time) (time.Time, bool) {
+// expiresAt returns the time at which a current version expires by the rule; false if it never does.
+func (e *Expiration) expiresAt(d Day, modified time.Time) (time.Time, bool) {
 	switch {
 	case e == nil:
 	case e.Days != nil:
@@ -155,7 +155,7 @@ func (c *Lifecycle) Expiry(v Version) *Expiry {
 		if r.Expiration == nil || !r.covers(&v) {
 			continue
 		}
-		if t, ok := r.Expiration.ends(CalendarDay, v.Modified); ok && (first == nil || t.Before(first.Date)) {
+		if t, ok := r.Expiration.expiresAt(CalendarDay, v.Modified); ok && (first == nil || t.Before(first.Date)) {
 			first = &Expiry{t, r.ID}
 		}
 	}
@@ -198,7 +198,7 @@ func (c *Lifecycle) Evaluate(d Day, now time.Time, v Version) Action {
 		if !r.covers(&v) {
 			continue
 		}
-		if t, ok := r.Expiration.ends(d, v.Modified); ok && !t.After(now) {
+		if t, ok := r.Expiration.expiresAt(d, v.Modified); ok && !t.After(now) {
 			return Action{Expire: true}
 		}
 		if v.Marker {

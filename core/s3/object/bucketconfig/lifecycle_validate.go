@@ -144,9 +144,9 @@ func checkTarget(action, class string, days int) error {
 	return nil
 }
 
-// minStay returns the minimum number of days that a version must stay in a class before a rule may move it to a colder
-// one. Source: S3 User Guide, "Transitioning objects using Amazon S3 Lifecycle", considerations.
-func minStay(class string) int {
+// minDaysInClass returns the minimum number of days that a version must stay in a class before a rule may move it to a
+// colder one. Source: S3 User Guide, "Transitioning objects using Amazon S3 Lifecycle", considerations.
+func minDaysInClass(class string) int {
 	switch class {
 	case "STANDARD_IA", "ONEZONE_IA":
 		return 30
@@ -156,10 +156,10 @@ func minStay(class string) int {
 	return 0
 }
 
-// checkStay returns an error if two transitions of a rule leave a version in the warmer class for too short a time.
+// checkMinDays returns an error if two transitions of a rule leave a version in the warmer class for too short a time.
 // Both classes must be valid. The message is the one that users of Terraform report from Amazon. For noncurrent
 // versions no such error has been reported.
-func (r *LifecycleRule) checkStay(t, u Transition) error {
+func (r *LifecycleRule) checkMinDays(t, u Transition) error {
 	warm, _ := storageclass.Parse(t.Class)
 	cold, _ := storageclass.Parse(u.Class)
 	if storageclass.Order(warm) > storageclass.Order(cold) {
@@ -173,7 +173,7 @@ func (r *LifecycleRule) checkStay(t, u Transition) error {
 	} else {
 		days, field, value = *u.Days-*t.Days, "Days", *u.Days
 	}
-	if n := minStay(t.Class); n > 0 && days < n {
+	if n := minDaysInClass(t.Class); n > 0 && days < n {
 		return Argument(field, value, "'%[1]s' in the 'Transition' action for StorageClass '%[2]s' for filter "+
 			"'(prefix=%[3]s)' must be %[4]d days more than "+
 			"'filter '(prefix=%[3]s)'' in the 'Transition' action for StorageClass '%[5]s'", field, u.Class, r.prefix(),
@@ -210,7 +210,7 @@ func (r *LifecycleRule) validateTransitions() error {
 			if (u.Days == nil) != (t.Days == nil) {
 				return r.mixed()
 			}
-			if err := r.checkStay(u, t); err != nil {
+			if err := r.checkMinDays(u, t); err != nil {
 				return err
 			}
 		}

@@ -152,7 +152,8 @@ func (r *ReplicationRule) rank() int {
 func (r *Replication) RulesFor(v Version) []*ReplicationRule {
 	var out []*ReplicationRule
 	for i := range r.Rules {
-		if rule := &r.Rules[i]; rule.covers(&v) && rule.MayCarry(&v) && r.RuleFor(rule.Destination(), v) == rule {
+		if rule := &r.Rules[i]; rule.covers(&v) && rule.SupportsEncryption(&v) &&
+			r.RuleFor(rule.Destination(), v) == rule {
 			out = append(out, rule)
 		}
 	}
@@ -169,8 +170,8 @@ func (r *Replication) AllDestinations() []string {
 	return slices.Compact(out)
 }
 
-// MayCarry reports whether the rule applies to objects with the encryption of a version. Objects with SSE-C cannot be
-// replicated, because the server does not have their key.
-func (r *ReplicationRule) MayCarry(v *Version) bool {
+// SupportsEncryption reports whether the rule applies to objects with the encryption of a version. Objects with SSE-C
+// cannot be replicated, because the server does not have their key.
+func (r *ReplicationRule) SupportsEncryption(v *Version) bool {
 	return !v.CustomerKey && (!v.KMS || r.KMS)
 }

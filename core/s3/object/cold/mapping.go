@@ -62,7 +62,7 @@ func (s *Service) Map(ctx context.Context, class, target string) error {
 	if err != nil {
 		return err
 	}
-	return s.noteAll(ctx)
+	return s.enqueueAll(ctx)
 }
 
 // prepare probes a target's bucket, and returns the tier's prefix, marker object and Object Lock support.
@@ -126,8 +126,8 @@ func readMarker(ctx context.Context, b Bucket, o Object) error {
 	return nil
 }
 
-// noteAll scans all object versions and queues those that may need to change tiers.
-func (s *Service) noteAll(ctx context.Context) error {
+// enqueueAll scans all object versions and queues those that may need to change tiers.
+func (s *Service) enqueueAll(ctx context.Context) error {
 	for _, shard := range kv.IndexShards(s.cfg.Store) {
 		for _, family := range []byte{rows.FamObject, rows.FamVersion} {
 			for rest := span([]byte{family}); rest.Lower != nil; {
@@ -135,7 +135,7 @@ func (s *Service) noteAll(ctx context.Context) error {
 				if err != nil {
 					return err
 				}
-				if err := s.notePage(ctx, shard, page); err != nil {
+				if err := s.enqueuePage(ctx, shard, page); err != nil {
 					return err
 				}
 			}
@@ -144,7 +144,7 @@ func (s *Service) noteAll(ctx context.Context) error {
 	return nil
 }
 
-func (s *Service) notePage(ctx context.Context, shard kv.Shard, page []row) (err error) {
+func (s *Service) enqueuePage(ctx context.Context, shard kv.Shard, page []row) (err error) {
 	var b kv.Batch
 	for _, r := range page {
 		bucket, key := rows.BucketID(binary.BigEndian.Uint64(r.key[1:])), string(r.key[9:])
@@ -153,7 +153,7 @@ func (s *Service) notePage(ctx context.Context, shard kv.Shard, page []row) (err
 				return err
 			}
 		}
-		if err := s.noteRecord(ctx, &b, bucket, key, r.Data); err != nil {
+		if err := s.enqueueRecord(ctx, &b, bucket, key, r.Data); err != nil {
 			return err
 		}
 	}

@@ -77,8 +77,8 @@ func (m *move) place(ctx context.Context) error {
 	return m.lock(ctx, v.Body)
 }
 
-// begun returns the tiered copy that is being uploaded for the version, or zero.
-func (m *move) begun(ctx context.Context) (id rows.VersionID, _ error) {
+// pendingUpload returns the tiered copy that is being uploaded for the version, or zero.
+func (m *move) pendingUpload(ctx context.Context) (id rows.VersionID, _ error) {
 	v, err := m.cfg.Store.Get(ctx, m.shard, m.name.key(tagMove))
 	if errors.Is(err, kv.ErrNotFound) {
 		return id, nil
@@ -98,7 +98,7 @@ func (m *move) end(id rows.VersionID) *kv.Batch {
 
 // abandon queues the unfinished upload, if any, for garbage collection.
 func (m *move) abandon(ctx context.Context) error {
-	id, err := m.begun(ctx)
+	id, err := m.pendingUpload(ctx)
 	if err != nil || id.IsZero() {
 		return err
 	}
@@ -109,7 +109,7 @@ func (m *move) abandon(ctx context.Context) error {
 
 // begin returns the tiered copy to upload to a target: the one from an earlier attempt, or a new one.
 func (m *move) begin(ctx context.Context, target string, epoch int64) (rows.VersionID, error) {
-	id, err := m.begun(ctx)
+	id, err := m.pendingUpload(ctx)
 	if err != nil {
 		return id, err
 	}
@@ -156,7 +156,7 @@ func (m *move) upload(ctx context.Context, target string, epoch int64) error {
 			return fmt.Errorf("cold: upload to the target %s: %w", target, err)
 		}
 	}
-	if err := m.compare(ctx, r, versions); err != nil {
+	if err := m.verifyUpload(ctx, r, versions); err != nil {
 		return err
 	}
 	if err := m.lock(ctx, id); err != nil {
@@ -185,8 +185,9 @@ func (m *move) uploadBlob(ctx context.Context, r *remote, id rows.VersionID, ref
 	return o.Version, m.commit(ctx, m.shard, &b)
 }
 
-// compare checks that the tier still has all objects of an upload, and deletes the versions of interrupted attempts.
-func (m *move) compare(ctx context.Context, r *remote, versions map[string]string) error {
+// verifyUpload checks that the tier still has all objects of an upload, and deletes the versions of interrupted
+// attempts.
+func (m *move) verifyUpload(ctx context.Context, r *remote, versions map[string]string) error {
 	all, err := r.bucket.List(ctx, r.dir)
 	if err != nil {
 		return err

@@ -18,8 +18,8 @@ type pin struct{ First, Last int64 }
 
 const (
 	maxPins = 100
-	// otherPlaces is the pin shared by all backup destinations beyond maxPins.
-	otherPlaces = "other places"
+	// otherDestinations is the pin shared by all backup destinations beyond maxPins.
+	otherDestinations = "other places"
 )
 
 // pinned reports whether a backup may refer to tiered data that existed from epoch born to epoch died.
@@ -35,7 +35,7 @@ func (s *settings) pinned(born, died int64) bool {
 // pin sets the last epoch of a backup destination, and returns the previous one.
 func (s *settings) pin(place string, first, last int64) (previous int64) {
 	if _, ok := s.Pins[place]; place == "" || !ok && len(s.Pins) >= maxPins {
-		place = otherPlaces
+		place = otherDestinations
 	}
 	if old, ok := s.Pins[place]; ok {
 		first, previous = min(first, old.First), old.Last

@@ -96,12 +96,12 @@ func (s *Service) commit(ctx context.Context, shard kv.Shard, b *kv.Batch) error
 	return err
 }
 
-// Note adds a work queue entry to a batch for each version of a key that the batch writes, if the version is tiered or
-// its storage class is mapped to a tier. So the individual write paths need not know about tiering.
-func (s *Service) Note(ctx context.Context, b *kv.Batch, bucket rows.BucketID, key string) error {
+// Enqueue adds a work queue entry to a batch for each version of a key that the batch writes, if the version is tiered
+// or its storage class is mapped to a tier. So the individual write paths need not know about tiering.
+func (s *Service) Enqueue(ctx context.Context, b *kv.Batch, bucket rows.BucketID, key string) error {
 	for _, op := range b.Ops {
 		if op.Kind == kv.OpPut && (op.Key[0] == rows.FamObject || op.Key[0] == rows.FamVersion) {
-			if err := s.noteRecord(ctx, b, bucket, key, op.Value); err != nil {
+			if err := s.enqueueRecord(ctx, b, bucket, key, op.Value); err != nil {
 				return err
 			}
 		}
@@ -109,7 +109,9 @@ func (s *Service) Note(ctx context.Context, b *kv.Batch, bucket rows.BucketID, k
 	return nil
 }
 
-func (s *Service) noteRecord(ctx context.Context, b *kv.Batch, bucket rows.BucketID, key string, record []byte) error {
+func (s *Service) enqueueRecord(
+	ctx context.Context, b *kv.Batch, bucket rows.BucketID, key string, record []byte,
+) error {
 	p, err := rows.PlacementOf(record)
 	if err != nil || !p.Cold && (p.Class == 0 || !p.InBlobs) {
 		return err

@@ -135,7 +135,7 @@ func readEntry(view kv.View, shard kv.Shard, row, value []byte) (repair.Entry, e
 	key := append(binary.BigEndian.AppendUint16(nil, uint16(shard)), byte(g.Kind))
 	e := repair.Entry{Key: append(key, row...), Refs: g.Refs}
 	if err == nil && g.Kind == rows.GarbageShared {
-		e.Refs, err = unheldBlobs(view, g.Shared)
+		e.Refs, err = unreferencedBlobs(view, g.Shared)
 	} else if err == nil && g.Kind == rows.GarbageManifest {
 		e.Refs, err = manifestBlobs(view, g)
 	}

@@ -42,8 +42,8 @@ func sharedBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
 	return rows.DecodeRefs(v.Data)
 }
 
-// unheldBlobs returns the blobs of shared data that has no references left.
-func unheldBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
+// unreferencedBlobs returns the blobs of shared data that has no references left.
+func unreferencedBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
 	if n, err := holdersOf(view, body); n != 0 || err != nil {
 		return nil, err
 	}

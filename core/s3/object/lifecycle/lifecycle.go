@@ -52,7 +52,7 @@ type Item struct {
 
 // Action returns the action that the rules require for the item's version r. rules may be nil.
 func (i Item) Action(rules *bucketconfig.Lifecycle, now kv.Time, r *rows.Version) bucketconfig.Action {
-	if rules == nil || now.Doubt != nil {
+	if rules == nil || now.Untrusted != nil {
 		return bucketconfig.Action{}
 	}
 	v := bucketconfig.Version{

@@ -65,7 +65,7 @@ func (p *pass) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if p.now = kv.TimeOf(p.w.cfg.Store); p.now.Doubt != nil {
+		if p.now = kv.TimeOf(p.w.cfg.Store); p.now.Untrusted != nil {
 			return errSuperseded
 		}
 		controller.CountCall(ctx)

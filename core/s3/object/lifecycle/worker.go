@@ -85,7 +85,7 @@ func (w *Worker) account(ctx context.Context, k bucketKey) (string, error) {
 func (w *Worker) listDue(ctx context.Context, add func(bucketKey)) error {
 	shards, err := kv.Assigned(ctx, w.cfg.Store)
 	now := kv.TimeOf(w.cfg.Store)
-	if err != nil || len(shards) == 0 || now.Doubt != nil {
+	if err != nil || len(shards) == 0 || now.Untrusted != nil {
 		return err
 	}
 	due, err := w.buckets(ctx, func(state *rows.Lifecycle) bool {
@@ -151,7 +151,7 @@ func (w *Worker) passOverBucket(ctx context.Context, name string, force bool) (d
 		return done, err
 	}
 	now := kv.TimeOf(w.cfg.Store)
-	if now.Doubt != nil || !force && !w.due(&p.state, now.Earliest) {
+	if now.Untrusted != nil || !force && !w.due(&p.state, now.Earliest) {
 		return done, nil
 	}
 	if _, err := p.bucket(ctx); err != nil {

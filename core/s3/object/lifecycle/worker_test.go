@@ -126,7 +126,7 @@ func TestLongPassEndsOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, o := newBucket(t, 300)
 		time.Sleep(48 * time.Hour)
-		tight := localtest.NewTight(t, cfg.Store)
+		tight := localtest.NewLowSpace(t, cfg.Store)
 		tight.Short.Store(true)
 		cfg.Store, o.onApply = tight, func() error { time.Sleep(time.Second); return nil }
 		if res, err := lifecycle.New(cfg).RunOnce(t.Context()); err != nil || res.Expired != 300 {

@@ -124,7 +124,7 @@ func (p *pass) read(ctx context.Context) error {
 	position, examined, taken := map[string]int{}, 0, 0
 	return p.worker.outbox.scan(ctx, p.queue, rows.FamOutbox, window, func(e *Entry) bool {
 		if examined++; examined == 1 {
-			p.worker.cfg.Controllers.NoteQueue(p.queue.job(), p.queue, time.UnixMilli(e.Time))
+			p.worker.cfg.Controllers.RecordQueueAge(p.queue.job(), p.queue, time.UnixMilli(e.Time))
 		}
 		i, known := position[e.Key]
 		switch {

@@ -129,14 +129,14 @@ func (w *Worker) Run(ctx context.Context) {
 // account returns the account that owns a queue, for the controller's per-account rate limiting. It also clears the
 // queue's reported age, because time spent throttled does not indicate a server problem.
 func (w *Worker) account(ctx context.Context, q shardQueue) (string, error) {
-	w.cfg.Controllers.NoteQueue(q.job(), q, time.Time{})
+	w.cfg.Controllers.RecordQueueAge(q.job(), q, time.Time{})
 	return w.cfg.Owner(ctx, q.Bucket)
 }
 
 // recount counts the queued entries. It uses at most 1% of the time, because all nodes count the same entries.
 func (w *Worker) recount(ctx context.Context, _ controller.Singleton) (_ controller.Result, err error) {
 	started := time.Now()
-	if !kv.Alone(w.outbox.store) {
+	if !kv.Standalone(w.outbox.store) {
 		err = w.outbox.recount(ctx)
 	}
 	err = errors.Join(err, w.outbox.findBacklogs(ctx))
@@ -156,7 +156,7 @@ func (w *Worker) findQueues(ctx context.Context, c, replicas *controller.Control
 	defer ticker.Stop()
 	for failing := false; ; {
 		started := time.Now()
-		err := c.NoteListing(w.addQueues(ctx, add))
+		err := c.RecordListing(w.addQueues(ctx, add))
 		if err != nil && ctx.Err() == nil && !failing {
 			w.cfg.Logger.Warn("cannot list the outbox queues", "err", err)
 		}
@@ -209,7 +209,7 @@ func (w *Worker) reconcile(ctx context.Context, q shardQueue) (result controller
 		// Stop reporting the queue's age if the queue is empty, belongs to another node, is throttled, or has failed
 		// for a reason that only its owner can fix.
 		if (result.AgainAfter == 0 || controller.Throttled(ctx)) && !errs.OfServer(err) {
-			w.cfg.Controllers.NoteQueue(q.job(), q, time.Time{})
+			w.cfg.Controllers.RecordQueueAge(q.job(), q, time.Time{})
 		}
 	}()
 	w.mu.Lock()
@@ -266,7 +266,7 @@ func (w *Worker) deliverBatch(ctx context.Context, q shardQueue) (int, error) {
 		return 0, err
 	}
 	if len(entries) > 0 {
-		w.cfg.Controllers.NoteQueue(q.job(), q, time.UnixMilli(entries[0].Time))
+		w.cfg.Controllers.RecordQueueAge(q.job(), q, time.UnixMilli(entries[0].Time))
 	}
 	var done kv.Batch
 	for i := range entries {

@@ -114,8 +114,8 @@ type activity struct {
 	totals  Totals
 }
 
-// note records the result of an attempt.
-func (a *activity) note(b *Bucket, e *outbox.Entry, err error) {
+// record records the result of an attempt.
+func (a *activity) record(b *Bucket, e *outbox.Entry, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	flow := flowOf(b, e)

@@ -111,7 +111,7 @@ func (t *transfer) authorize(ctx context.Context) (err error) {
 	if t.who, err = t.principals(ctx, t.from, t.from.Config); err != nil {
 		return err
 	}
-	if err := t.describe(); err != nil {
+	if err := t.buildOffer(); err != nil {
 		return err
 	}
 	if !t.version.Marker {
@@ -253,7 +253,7 @@ func (w *Worker) hasTarget(ctx context.Context, b *Bucket, name string) (bool, e
 	if w.cfg.Remote == nil {
 		return false, nil
 	}
-	return w.cfg.Remote.Knows(ctx, RemoteBucket{name, b.Owner.AccountID})
+	return w.cfg.Remote.CanUse(ctx, RemoteBucket{name, b.Owner.AccountID})
 }
 
 // replicaWriter returns the principal whose KMS key permissions are used to encrypt a replica. That is the principal

@@ -15,8 +15,8 @@ var ErrRefused = errors.New("replication: the destination refuses replicas")
 
 // Replicator writes to buckets on external S3 servers, which are identified by operator-configured target names.
 type Replicator interface {
-	// Knows reports whether a destination exists and the account may use it.
-	Knows(ctx context.Context, to RemoteBucket) (bool, error)
+	// CanUse reports whether a destination exists and the account may use it.
+	CanUse(ctx context.Context, to RemoteBucket) (bool, error)
 	// PutReplica stores an object, and returns its version ID, if the target has versions. Like the other methods, it
 	// returns ErrRefused if trying again will not help.
 	PutReplica(ctx context.Context, to RemoteBucket, r *Replica) (string, error)

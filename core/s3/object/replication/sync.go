@@ -114,7 +114,7 @@ func selected(b *Bucket, destination string, versions []*Version) (history []com
 		if v.Stored.Is(rows.FlagNull) {
 			c.Version = rows.NullVersion
 		}
-		if !rule.MayCarry(&v.Version) {
+		if !rule.SupportsEncryption(&v.Version) {
 			c.State, c.Reason = Excluded, "SSE-C is never replicated, and SSE-KMS only if the rule enables it."
 		}
 		history = append(history, c)

@@ -30,8 +30,8 @@ type transfer struct {
 // toTarget reports whether the destination is an external S3 server that the operator has configured.
 func (t *transfer) toTarget() bool { return t.to == nil && !t.rule.Peer }
 
-// describe builds t.offer, the replication request for the version, with every attribute that the rule can replicate.
-func (t *transfer) describe() (err error) {
+// buildOffer builds t.offer, the replication request for the version, with every attribute that the rule can replicate.
+func (t *transfer) buildOffer() (err error) {
 	v := t.version
 	t.offer = Offer{
 		Source: t.from.Name, Role: t.from.Config.Role, Bucket: t.rule.Destination(), Key: v.Key,

@@ -29,7 +29,7 @@ type Config struct {
 // Worker is the outbox.Handler for replication. It is safe for concurrent use.
 type Worker struct {
 	cfg      Config
-	slots    sync.Map // route -> *controller.Turns
+	slots    sync.Map // route -> *controller.FairSemaphore
 	activity activity
 }
 
@@ -63,7 +63,7 @@ func (w *Worker) Deliver(ctx context.Context, e *outbox.Entry) error {
 	if err != nil && ctx.Err() != nil || errors.Is(err, outbox.ErrDrop) {
 		return err
 	}
-	w.activity.note(b, e, err)
+	w.activity.record(b, e, err)
 	if err == nil && !v.Marker { // deletions are free
 		w.cfg.Tally.Add(rows.Metered(b.Owner.AccountID, b.Name), rows.WritesAndLists, 1)
 	}
@@ -100,7 +100,7 @@ func (w *Worker) deliverRemoval(ctx context.Context, b *Bucket, e *outbox.Entry,
 	if ctx.Err() != nil {
 		return err
 	}
-	w.activity.note(b, e, err)
+	w.activity.record(b, e, err)
 	if isPermanent(err) {
 		w.cfg.Logger.Warn("a restored object keeps its delete marker in the paired region; remove the marker there",
 			"bucket", b.Name, "key", e.Key, "version", id.String(), "destination", e.Receiver, "err", err)
@@ -165,9 +165,9 @@ func (w *Worker) withTransfer(
 	}
 	turns, ok := w.slots.Load(r)
 	if !ok {
-		turns, _ = w.slots.LoadOrStore(r, controller.NewTurns(slots, controller.SpareSlots))
+		turns, _ = w.slots.LoadOrStore(r, controller.NewFairSemaphore(slots, controller.SpareSlots))
 	}
-	return turns.(*controller.Turns).Do(controller.ForAccount(ctx, b.Owner.AccountID), func() error {
+	return turns.(*controller.FairSemaphore).Do(controller.ForAccount(ctx, b.Owner.AccountID), func() error {
 		if err := t.authorize(ctx); err != nil {
 			return err
 		}

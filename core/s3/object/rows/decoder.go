@@ -57,13 +57,13 @@ func (r *Decoder) Fail(what string) {
 }
 
 //go:noinline
-func (r *Decoder) cutOff() { r.Fail("cut off") }
+func (r *Decoder) truncated() { r.Fail("cut off") }
 
 func (r *Decoder) Byte() (b byte) {
 	if len(r.Rest) > 0 {
 		b, r.Rest = r.Rest[0], r.Rest[1:]
 	} else {
-		r.cutOff()
+		r.truncated()
 	}
 	return b
 }
@@ -73,7 +73,7 @@ func (r *Decoder) Bytes(n int) (b []byte) {
 	if uint(n) <= uint(len(r.Rest)) {
 		b, r.Rest = r.Rest[:n:n], r.Rest[n:]
 	} else {
-		r.cutOff()
+		r.truncated()
 	}
 	return b
 }

@@ -40,8 +40,8 @@ func (r *rig) provide(handler http.HandlerFunc) string {
 		for {
 			select {
 			case q := <-r.lookups:
-				r.takeReply(p.Reply(r.life, q, &r.table.Load().authenticating[q.Rule].Action, "secret"))
-			case <-r.life.Done():
+				r.takeReply(p.Reply(r.lifetime, q, &r.table.Load().authenticating[q.Rule].Action, "secret"))
+			case <-r.lifetime.Done():
 				return
 			}
 		}

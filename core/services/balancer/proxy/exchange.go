@@ -60,7 +60,7 @@ func (x *exchange) route() bool {
 		return false
 	}
 	if x.backend = x.pool.backend(x.listener); x.backend.Stickiness.Enabled && x.request != nil {
-		x.use(x.pool.find(readJar(x.request, x.targetCookie()), x.began))
+		x.use(x.pool.find(readStickyCookie(x.request, x.targetCookie()), x.began))
 	}
 	if x.target == nil {
 		x.use(x.pool.choose(x.node.Addr(), x.client.Addr(), nil))
@@ -75,7 +75,7 @@ func (x *exchange) chooseGroup() (chosen *pool) {
 		return pools[x.table.Balancer.ID]
 	}
 	if action.StickySeconds > 0 && x.request != nil {
-		for _, e := range readJar(x.request, groupCookie) {
+		for _, e := range readStickyCookie(x.request, groupCookie) {
 			for _, w := range action.Forward {
 				if g := pools[w.Group]; g != nil && g.token == e.token && e.valid(x.began) {
 					return g

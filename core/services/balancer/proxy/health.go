@@ -86,10 +86,10 @@ func (p *Proxy) probe(ctx context.Context, t *target, c checker) Result {
 	if c.logged && !errors.Is(ctx.Err(), context.Canceled) {
 		p.logs[balancer.HealthLogs].write(c.logLine(t, began, status, err), true)
 	}
-	return c.judge(status, err)
+	return c.classify(status, err)
 }
 
-func (c checker) judge(status int, err error) Result {
+func (c checker) classify(status int, err error) Result {
 	switch {
 	case isTimeout(err) && c.Protocol.IsHTTP():
 		return Result{Failure: Timeout}

@@ -18,7 +18,7 @@ import (
 )
 
 // Nonstandard HTTP status codes that AWS uses.
-const statusClientLeft, statusTooManyHops, statusWrongVersion, statusProviderRefused = 460, 463, 464, 561
+const statusClientClosed, statusTooManyHops, statusWrongVersion, statusProviderRefused = 460, 463, 464, 561
 
 const forwardedFor, traceID = "X-Forwarded-For", "X-Amzn-Trace-Id"
 
@@ -200,7 +200,7 @@ func (x *exchange) RoundTrip(r *http.Request) (response *http.Response, err erro
 		r.URL.Host = x.target.address(x.backend.Port)
 		response, err = x.target.transport.Load().RoundTrip(r)
 		if x.pool.AvoidAnomalies && r.Context().Err() == nil {
-			x.target.noteOutcome(err != nil || response.StatusCode >= 500)
+			x.target.recordOutcome(err != nil || response.StatusCode >= 500)
 		}
 		return err
 	}); err != nil {
@@ -216,7 +216,7 @@ func (x *exchange) RoundTrip(r *http.Request) (response *http.Response, err erro
 
 func (x *exchange) targetFailed(_ http.ResponseWriter, _ *http.Request, err error) {
 	if x.request.Context().Err() != nil {
-		x.status = statusClientLeft
+		x.status = statusClientClosed
 		panic(http.ErrAbortHandler)
 	}
 	x.fail(either(isTimeout(err), http.StatusGatewayTimeout, http.StatusBadGateway))

@@ -75,7 +75,7 @@ func (x *exchange) validateToken(want *balancer.JWT) int {
 		return http.StatusUnauthorized
 	}
 	keys, ok := x.table.keySets[want.KeysURL].find(token.Headers[0].KeyID, func() Reply {
-		return x.proxy.ask(Lookup{Rule: x.rule.ID})
+		return x.proxy.awaitLookup(Lookup{Rule: x.rule.ID})
 	})
 	if !ok {
 		return http.StatusInternalServerError

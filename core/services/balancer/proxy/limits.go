@@ -74,9 +74,9 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// followState is the http.Server.ConnState hook. It counts failed TLS handshakes, writes the connection log, and tracks
-// whether the connection is waiting for a request header.
-func (p *Proxy) followState(client net.Conn, state http.ConnState) {
+// trackConnState is the http.Server.ConnState hook. It counts failed TLS handshakes, writes the connection log, and
+// tracks whether the connection is waiting for a request header.
+func (p *Proxy) trackConnState(client net.Conn, state http.ConnState) {
 	waits := state == http.StateNew || state == http.StateIdle
 	var s *tls.ConnectionState
 	if secure, ok := client.(*tls.Conn); ok {

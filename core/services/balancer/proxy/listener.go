@@ -62,7 +62,7 @@ func newListener(c *Config, l *balancer.Listener) (_ *listener, err error) {
 	}
 	out := &listener{Listener: l, tls: conf}
 	if l.Mutual.Mode != "" {
-		out.askForCertificates(c.TrustStores[l.Mutual.TrustStore])
+		out.configureMutualTLS(c.TrustStores[l.Mutual.TrustStore])
 	}
 	return out, err
 }
@@ -103,7 +103,7 @@ func (p *Proxy) listen(at netip.AddrPort) error {
 	// The proxy of a newer version listens before this one retires.
 	lc := net.ListenConfig{KeepAlive: -1, Control: enable([2]int{unix.SOL_SOCKET, unix.SO_REUSEPORT})}
 	lc.SetMultipathTCP(false)
-	l, err := lc.Listen(p.life, "tcp", at.String())
+	l, err := lc.Listen(p.lifetime, "tcp", at.String())
 	if err != nil {
 		return err
 	}
@@ -118,8 +118,8 @@ func (p *Proxy) listen(at netip.AddrPort) error {
 		Handler: s, ReadHeaderTimeout: headerTimeout, MaxHeaderBytes: maxRequestHeader,
 		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10},
 		ErrorLog:    slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
-		BaseContext: func(net.Listener) context.Context { return p.life },
-		ConnState:   p.followState,
+		BaseContext: func(net.Listener) context.Context { return p.lifetime },
+		ConnState:   p.trackConnState,
 		ConnContext: withConn,
 	}
 	p.sockets[at] = s
@@ -140,7 +140,7 @@ func (s *socket) Accept() (net.Conn, error) {
 		if errors.Is(err, net.ErrClosed) {
 			return nil, err
 		} else if err != nil { // out of descriptors or memory
-			sleep(p.life, 50*time.Millisecond)
+			sleep(p.lifetime, 50*time.Millisecond)
 			continue
 		}
 		t, l := s.current()

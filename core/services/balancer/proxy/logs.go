@@ -69,7 +69,7 @@ func (c checker) logLine(t *target, began time.Time, status int, err error) stri
 		outcome = "FAIL - ConnectionReset"
 	case err != nil:
 		outcome = "FAIL - TargetError"
-	case !c.judge(status, nil).Healthy:
+	case !c.classify(status, nil).Healthy:
 		outcome = "FAIL " + strconv.Itoa(status) + either(status >= 500, " TargetError", " ResponseCodeMismatch")
 	}
 	return fmt.Sprintf("%s %s %.9f %s %s %s\n", kind, began.UTC().Format(logTime), time.Since(began).Seconds(),

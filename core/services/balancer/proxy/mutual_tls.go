@@ -18,8 +18,8 @@ const clientCertHeader, maxClientChain = "x-amzn-mtls-clientcert", 5
 
 var errClientCertificate = errors.New("the client has no certificate that is trusted and not revoked")
 
-// askForCertificates sets up mutual TLS. A listener whose trust store is missing admits nobody.
-func (l *listener) askForCertificates(store *balancer.TrustStore) {
+// configureMutualTLS sets up mutual TLS. A listener whose trust store is missing admits nobody.
+func (l *listener) configureMutualTLS(store *balancer.TrustStore) {
 	l.tls.ClientAuth, l.tls.SessionTicketsDisabled = tls.RequestClientCert, true
 	if l.Mutual.Mode != "verify" {
 		return

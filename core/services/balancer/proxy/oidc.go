@@ -89,9 +89,9 @@ func (x *exchange) checkSession(o *balancer.OIDC) int {
 	valid := known && now < s.Began+o.SessionSeconds
 	if valid && s.Renew != 0 && now >= s.Renew { // a provider may take a refresh token only once
 		a, _, _ := x.proxy.renewals.Do(purpose(o)+s.Refresh, func() (any, error) {
-			return x.proxy.ask(Lookup{Rule: x.rule.ID, RefreshToken: s.Refresh}), nil
+			return x.proxy.awaitLookup(Lookup{Rule: x.rule.ID, RefreshToken: s.Refresh}), nil
 		})
-		valid = x.keepSession(o, &s, a.(Reply)) == 0
+		valid = x.saveSession(o, &s, a.(Reply)) == 0
 	}
 	switch {
 	case valid:
@@ -144,16 +144,16 @@ func (x *exchange) finishSignIn() int {
 		return http.StatusUnauthorized
 	}
 	origin := "https://" + state.Host
-	a := x.proxy.ask(Lookup{Rule: state.Rule, Code: query.Get("code"), RedirectURI: origin + callbackPath})
-	if status := x.keepSession(o, &session{Began: x.began.Unix()}, a); status != 0 {
+	a := x.proxy.awaitLookup(Lookup{Rule: state.Rule, Code: query.Get("code"), RedirectURI: origin + callbackPath})
+	if status := x.saveSession(o, &session{Began: x.began.Unix()}, a); status != 0 {
 		return status
 	}
 	x.Header().Set("Location", origin+state.URI)
 	return http.StatusFound
 }
 
-// keepSession stores the provider's response in a session and its cookies. It returns 0, or the status of a failure.
-func (x *exchange) keepSession(o *balancer.OIDC, s *session, a Reply) int {
+// saveSession stores the provider's response in a session and its cookies. It returns 0, or the status of a failure.
+func (x *exchange) saveSession(o *balancer.OIDC, s *session, a Reply) int {
 	var claims map[string]any
 	_ = json.Unmarshal(a.Document, &claims) // a malformed document has no subject
 	subject, _ := claims["sub"].(string)

@@ -108,7 +108,7 @@ func run() error {
 				return nil
 			}
 		case <-c.replaced:
-			ctx, cancel := context.WithTimeout(c.life, retireTimeout)
+			ctx, cancel := context.WithTimeout(c.lifetime, retireTimeout)
 			c.Retire(ctx)
 			cancel()
 			return nil
@@ -129,7 +129,7 @@ func (c *controller) accept() {
 		if conn, err := c.listener.Accept(); err == nil {
 			go c.serve(conn)
 		} else {
-			sleep(c.life, 50*time.Millisecond)
+			sleep(c.lifetime, 50*time.Millisecond)
 		}
 	}
 }

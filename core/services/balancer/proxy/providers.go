@@ -45,14 +45,14 @@ type tokens struct {
 	Seconds json.Number `json:"expires_in"`
 }
 
-// ask hands q to the server process, which calls the identity provider, and waits for the reply or a timeout.
-func (p *Proxy) ask(q Lookup) Reply {
-	ctx, cancel := context.WithTimeout(p.life, lookupWait+providerTimeout)
+// awaitLookup hands q to the server process, which calls the identity provider, and waits for the reply or a timeout.
+func (p *Proxy) awaitLookup(q Lookup) Reply {
+	ctx, cancel := context.WithTimeout(p.lifetime, lookupWait+providerTimeout)
 	defer cancel()
 	replied := make(chan Reply, 1)
 	q.ID = rand.Uint64()
-	p.asked.Store(q.ID, replied)
-	defer p.asked.Delete(q.ID)
+	p.pendingLookups.Store(q.ID, replied)
+	defer p.pendingLookups.Delete(q.ID)
 	for lookups := p.lookups; ; lookups = nil {
 		select {
 		case lookups <- &q:
@@ -65,7 +65,7 @@ func (p *Proxy) ask(q Lookup) Reply {
 }
 
 func (p *Proxy) takeReply(a Reply) {
-	if replied, ok := p.asked.LoadAndDelete(a.ID); ok {
+	if replied, ok := p.pendingLookups.LoadAndDelete(a.ID); ok {
 		replied.(chan Reply) <- a
 	}
 }

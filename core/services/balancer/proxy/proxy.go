@@ -19,9 +19,9 @@ import (
 
 // Proxy serves one load balancer. It is safe for concurrent use.
 type Proxy struct {
-	life context.Context
-	stop context.CancelFunc
-	work sync.WaitGroup
+	lifetime context.Context
+	stop     context.CancelFunc
+	work     sync.WaitGroup
 
 	table             atomic.Pointer[table] // nil before the first Config
 	clients, upstream connSet
@@ -32,9 +32,9 @@ type Proxy struct {
 	logs              [balancer.LogKinds]accessLog
 	changed           chan struct{} // has a value if the Status has changed
 
-	lookups  chan *Lookup
-	asked    sync.Map // keyed by Lookup.ID, a channel for the Reply
-	renewals singleflight.Group
+	lookups        chan *Lookup
+	pendingLookups sync.Map // keyed by Lookup.ID, a channel for the Reply
+	renewals       singleflight.Group
 
 	mu      sync.Mutex
 	sockets map[netip.AddrPort]*socket
@@ -62,11 +62,11 @@ type table struct {
 func New() *Proxy {
 	p := &Proxy{changed: make(chan struct{}, 1), sockets: map[netip.AddrPort]*socket{}, results: map[string]Result{}}
 	p.lookups = make(chan *Lookup)
-	p.life, p.stop = context.WithCancel(context.Background())
+	p.lifetime, p.stop = context.WithCancel(context.Background())
 	for kind := range p.logs {
 		p.logs[kind].kind, p.logs[kind].finished = kind, p.notify
 	}
-	p.work.Go(func() { p.enforceLimits(p.life) })
+	p.work.Go(func() { p.enforceLimits(p.lifetime) })
 	return p
 }
 
@@ -103,7 +103,7 @@ func (p *Proxy) Configure(c *Config) (err error) {
 	for id, g := range c.Groups {
 		t.pools[id] = &pool{Group: g, token: token(id)}
 		if was := old.pools[id]; was != nil {
-			t.pools[id].turn.Store(was.turn.Load())
+			t.pools[id].roundRobin.Store(was.roundRobin.Load())
 		}
 		for _, m := range g.Members {
 			p.targets[m.Key] = p.ensureTarget(before[m.Key], t, g, m)

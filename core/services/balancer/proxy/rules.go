@@ -19,13 +19,13 @@ func (x *exchange) isAmbiguous() bool {
 		return true
 	}
 	byPath := func(c balancer.Condition) bool { return c.Field == balancer.FieldPath }
-	return leadsUp(x.request.URL.Path) && slices.ContainsFunc(x.listener.Rules, func(r *balancer.Rule) bool {
+	return hasDotDot(x.request.URL.Path) && slices.ContainsFunc(x.listener.Rules, func(r *balancer.Rule) bool {
 		return slices.ContainsFunc(r.Conditions, byPath)
 	})
 }
 
-// leadsUp reports whether a target may find the segment ".." in a path.
-func leadsUp(path string) bool {
+// hasDotDot reports whether a target may find the segment ".." in a path.
+func hasDotDot(path string) bool {
 	for segment := range strings.FieldsFuncSeq(path, func(c rune) bool { return c == '/' || c == '\\' || c == ';' }) {
 		if segment == ".." {
 			return true
@@ -88,25 +88,25 @@ func (x *exchange) findRule(path string) *balancer.Rule {
 	return rules[len(rules)-1]
 }
 
-// afford charges a comparison to the request's work limit, and reports whether the request may continue.
-func (x *exchange) afford(text string) bool {
+// charge charges a comparison to the request's work limit, and reports whether the request may continue.
+func (x *exchange) charge(text string) bool {
 	x.matchSteps += 256 + len(text)
 	return x.matchSteps <= maxMatchSteps
 }
 
-// affordRegex is like afford, for a regular expression search.
-func (x *exchange) affordRegex(r balancer.Regex, text string) bool {
+// chargeRegex is like afford, for a regular expression search.
+func (x *exchange) chargeRegex(r balancer.Regex, text string) bool {
 	x.matchSteps += 2 * r.Size * (1 + len(text))
-	return x.afford(text)
+	return x.charge(text)
 }
 
 func (x *exchange) meets(c *balancer.Condition, path string) bool {
 	matches := func(text string) bool {
 		return slices.ContainsFunc(c.Values, func(v string) bool {
-			return x.afford(text) && match(v, text, c.Field != balancer.FieldPath)
+			return x.charge(text) && match(v, text, c.Field != balancer.FieldPath)
 		}) || slices.ContainsFunc(c.Regexes, func(v string) bool {
 			r := x.table.regexes[c.Pattern(v)]
-			return x.affordRegex(r, text) && r.MatchString(text)
+			return x.chargeRegex(r, text) && r.MatchString(text)
 		})
 	}
 	r := x.request
@@ -127,11 +127,11 @@ func (x *exchange) meets(c *balancer.Condition, path string) bool {
 	case balancer.FieldQuery:
 		for part := range strings.SplitSeq(r.URL.RawQuery, "&") {
 			key, value, _ := strings.Cut(part, "=")
-			if !x.afford("") {
+			if !x.charge("") {
 				return false
 			}
 			if part != "" && slices.ContainsFunc(c.Query, func(p balancer.Pair) bool {
-				return x.afford(part) && match(cmp.Or(p.Key, "*"), unescape(key), true) &&
+				return x.charge(part) && match(cmp.Or(p.Key, "*"), unescape(key), true) &&
 					match(p.Value, unescape(value), true)
 			}) {
 				return true

@@ -16,10 +16,10 @@ const (
 	week        = 7 * 24 * 3600 // seconds
 )
 
-// jar is the value of a stickiness cookie: the targets or groups of a client, the latest first. There are several,
-// because the rules may lead one client to several groups. The value needs no secret, and so works on any host: a
-// client cannot forge a token, and extending the expiry gains nothing that another request would not.
-type jar []entry
+// stickyCookie is the value of a stickiness cookie: the targets or groups of a client, the latest first. There are
+// several, because the rules may lead one client to several groups. The value needs no secret, and so works on any
+// host: a client cannot forge a token, and extending the expiry gains nothing that another request would not.
+type stickyCookie []entry
 
 type entry struct {
 	token string
@@ -28,7 +28,7 @@ type entry struct {
 
 func (e entry) valid(now time.Time) bool { return e.until == 0 || now.Unix() <= e.until }
 
-func readJar(r *http.Request, name string) (j jar) {
+func readStickyCookie(r *http.Request, name string) (j stickyCookie) {
 	c, err := r.Cookie(name + "CORS")
 	if plain, missing := r.Cookie(name); missing == nil {
 		c = plain
@@ -56,7 +56,7 @@ func (x *exchange) targetCookie() string {
 func (x *exchange) stick(response *http.Response) {
 	if seconds := x.rule.Action.StickySeconds; seconds > 0 {
 		// The time is not extended, or a busy client would never leave a group whose weight has become 0.
-		if !slices.ContainsFunc(readJar(x.request, groupCookie), func(e entry) bool {
+		if !slices.ContainsFunc(readStickyCookie(x.request, groupCookie), func(e entry) bool {
 			return e.token == x.pool.token && e.valid(x.began)
 		}) {
 			x.setCookie(response, groupCookie, x.pool.token, seconds)
@@ -82,7 +82,7 @@ func (x *exchange) stick(response *http.Response) {
 		return
 	}
 	// A client whose target has failed stays with the new one.
-	if j := readJar(x.request, name); x.pool.find(j, x.began) != x.target &&
+	if j := readStickyCookie(x.request, name); x.pool.find(j, x.began) != x.target &&
 		slices.ContainsFunc(j, func(e entry) bool { return e.valid(x.began) }) {
 		x.setCookie(response, name, x.target.key, s.AppSeconds)
 	}
@@ -90,7 +90,7 @@ func (x *exchange) stick(response *http.Response) {
 
 // setCookie puts a token first in a cookie. seconds is 0 for a session cookie, and negative to expire the token.
 func (x *exchange) setCookie(response *http.Response, name, token string, seconds int) {
-	j := slices.DeleteFunc(readJar(x.request, name),
+	j := slices.DeleteFunc(readStickyCookie(x.request, name),
 		func(e entry) bool { return e.token == token || !e.valid(x.began) })
 	j = slices.Insert(j, 0, entry{token, either(seconds == 0, 0, x.began.Unix()+int64(seconds))})
 	var parts []string

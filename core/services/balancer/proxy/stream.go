@@ -16,7 +16,7 @@ import (
 // relay serves a connection to a TCP or TLS listener.
 func (x *exchange) relay(client net.Conn) {
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(x.proxy.life, headerTimeout)
+	ctx, cancel := context.WithTimeout(x.proxy.lifetime, headerTimeout)
 	defer cancel()
 	if c, ok := client.(*tls.Conn); ok {
 		if c.HandshakeContext(ctx) != nil {

@@ -29,7 +29,7 @@ type target struct {
 	gone        atomic.Bool // its draining has ended, so net/http may not repeat a request on a new connection
 	transport   atomic.Pointer[http.Transport]
 
-	failures     atomic.Int32              // moving average of the failure rate; see noteOutcome
+	failures     atomic.Int32              // moving average of the failure rate; see recordOutcome
 	healthySince atomic.Pointer[time.Time] // nil unless this proxy has seen the target become healthy
 
 	// Guarded by Proxy.mu.
@@ -60,7 +60,7 @@ func (p *Proxy) ensureTarget(to *target, t *table, g *Group, m Member) *target {
 	if c != to.checker {
 		to.stopChecks()
 		var ctx context.Context
-		ctx, to.stopChecks = context.WithCancel(p.life)
+		ctx, to.stopChecks = context.WithCancel(p.lifetime)
 		to.checker = c
 		if !c.draining {
 			p.work.Go(func() { p.checkHealth(ctx, to, c) })
@@ -131,8 +131,8 @@ func (t *target) address(port int) string {
 // pool chooses among the targets of a group.
 type pool struct {
 	*Group
-	token string // names the group in cookies
-	turn  atomic.Uint64
+	token      string // names the group in cookies
+	roundRobin atomic.Uint64
 	// Usable targets by node address. The zero address maps to the targets of all zones.
 	usable atomic.Pointer[map[netip.Addr][]*target]
 }
@@ -153,14 +153,14 @@ func (p *Proxy) fill(t *table, g *pool) {
 
 // choose returns a target for a client of a node, other than avoid, or nil if there is none.
 func (g *pool) choose(node, client netip.Addr, avoid *target) (best *target) {
-	all, first := (*g.usable.Load())[node], g.turn.Load()
+	all, first := (*g.usable.Load())[node], g.roundRobin.Load()
 	if g.Random || g.SlowStartSeconds > 0 {
 		if t, reduced := g.draw(all, avoid); g.Random || reduced {
 			return t
 		}
 	}
 	if avoid == nil {
-		first = g.turn.Add(1)
+		first = g.roundRobin.Add(1)
 	}
 	if g.Stickiness.Enabled && g.Stickiness.Type == balancer.SourceIP {
 		first = uint64(crc32.ChecksumIEEE(client.AsSlice()))
@@ -188,7 +188,7 @@ func (g *pool) uses(t *target) bool {
 }
 
 // find returns the usable target that a cookie names, or nil.
-func (g *pool) find(j jar, now time.Time) *target {
+func (g *pool) find(j stickyCookie, now time.Time) *target {
 	all := (*g.usable.Load())[netip.Addr{}]
 	for _, e := range j {
 		if k := slices.IndexFunc(all, func(t *target) bool { return t.key == e.token }); k >= 0 && e.valid(now) {

@@ -35,14 +35,14 @@ func (x *exchange) transformURL(t balancer.Transform) bool {
 	}
 	var err error
 	x.newURL, err = url.ParseRequestURI(text)
-	return err == nil && text[0] == '/' && !leadsUp(x.newURL.Path)
+	return err == nil && text[0] == '/' && !hasDotDot(x.newURL.Path)
 }
 
 // replace returns a text with the first match replaced, or "" if there is no match or the result is too long. Unlike in
 // package regexp, $1a means group 1 followed by "a".
 func (x *exchange) replace(t balancer.Transform, text string) (_ string, found bool) {
 	r := x.table.regexes[t.Pattern()]
-	if !x.affordRegex(r, text) {
+	if !x.chargeRegex(r, text) {
 		return "", false
 	}
 	at := r.FindStringSubmatchIndex(text)

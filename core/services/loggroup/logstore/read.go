@@ -22,7 +22,7 @@ const (
 	EndOfTime = 1e15
 )
 
-var errTooMuch = errs.New(errs.Limit, "LimitExceededException",
+var errLimitExceeded = errs.New(errs.Limit, "LimitExceededException",
 	"Too many events have about the same time. Select fewer log streams.")
 
 // Position orders the events of a group. When used as a range bound, it points just before its event.
@@ -129,7 +129,7 @@ func (r *reader) walk(v kv.View, key func(int64) []byte) error {
 			chunks = append(chunks, k)
 		}
 		if len(chunks) > maxChunks || time.Since(r.began) > maxTime {
-			return false, errTooMuch
+			return false, errLimitExceeded
 		}
 		return true, nil
 	})
@@ -188,7 +188,7 @@ func (r *reader) readHour(chunks []chunk) error {
 		if !r.enter(k.span()) {
 			continue
 		} else if time.Since(r.began) > maxTime {
-			return errTooMuch
+			return errLimitExceeded
 		}
 		events, err := r.open(k)
 		if err != nil {

@@ -89,14 +89,15 @@ type Store struct {
 	index     kv.Store
 	shards    int
 	quotas    *quota.Service
-	contended *controller.Turns
+	contended *controller.FairSemaphore
 	codec     func() (*zstd.Encoder, *zstd.Decoder)
 }
 
 // New returns a Store. shards is the embedded store's shard count, so that accounts keep their shards after a migration
 // to an external database.
 func New(index kv.Store, shards int, quotas *quota.Service) *Store {
-	return &Store{index, shards, quotas, controller.NewTurns(1, controller.SpareSlots), sync.OnceValues(newCodec)}
+	return &Store{index, shards, quotas, controller.NewFairSemaphore(1, controller.SpareSlots),
+		sync.OnceValues(newCodec)}
 }
 
 func (s *Store) shardOf(account string) kv.Shard {

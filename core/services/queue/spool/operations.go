@@ -17,7 +17,7 @@ func (tx *transaction) apply(r *Request) *Response {
 	switch {
 	case r.Drop:
 		s.charge(-s.Bytes)
-		s.head, s.sooner = head{Dropped: true}, true
+		s.head, s.wakeWaiters = head{Dropped: true}, true
 	case s.Dropped:
 		out.Dropped = true
 	case r.Send != nil:
@@ -82,8 +82,8 @@ func (s *spool) deduplicate(key string, m *message) bool {
 	return true
 }
 
-// step returns a function that reports whether the request may process another row within stepRows and stepBytes.
-func (s *spool) step() func() bool {
+// workBudget returns a function that reports whether the request may process another row within stepRows and stepBytes.
+func (s *spool) workBudget() func() bool {
 	rows, end := 0, s.tx.size+stepBytes
 	return func() bool {
 		rows++
@@ -94,18 +94,18 @@ func (s *spool) step() func() bool {
 // receive delivers up to r.Max messages from the ready queue (Line), expiring or dead-lettering messages as it meets
 // them. In a FIFO spool it follows each message with the next ones in its group.
 func (s *spool) receive(r *Receive, out *Response) {
-	if r.Attempt != "" && s.repeat(r, out) {
+	if r.Attempt != "" && s.replayAttempt(r, out) {
 		return
 	}
 	s.reveal()
 	// Messages that become visible from now on are left to the next request, which matters if Hide is 0.
-	end, may, size := s.Line.End, s.step(), 0
+	end, may, size := s.Line.End, s.workBudget(), 0
 	wanted := func() bool { return len(out.Messages) < r.Max && size < receiveBytes }
 	for wanted() && s.Line.First < end && may() {
 		for m := s.front(); m != nil && m.HiddenUntil == 0; m = s.load(m.Next) {
 			if !s.retire(m, r) {
 				m.Receives++
-				s.handOut(m, r.Hide, out)
+				s.deliver(m, r.Hide, out)
 				size += len(out.Messages[len(out.Messages)-1].Body)
 			}
 			if !wanted() || !may() {
@@ -141,7 +141,7 @@ func (s *spool) retire(m *message, r *Receive) bool {
 	return true
 }
 
-func (s *spool) handOut(m *message, hide time.Duration, out *Response) {
+func (s *spool) deliver(m *message, hide time.Duration, out *Response) {
 	s.lift(m)
 	m.Received, m.FirstReceived = s.tx.now, cmp.Or(m.FirstReceived, s.tx.clock.Latest.UnixMilli())
 	s.place(m, hide)
@@ -151,9 +151,9 @@ func (s *spool) handOut(m *message, hide time.Duration, out *Response) {
 	})
 }
 
-// repeat serves a retried ReceiveRequestAttemptId: it redelivers the same messages, if all are still in flight from
-// that attempt.
-func (s *spool) repeat(r *Receive, out *Response) bool {
+// replayAttempt serves a retried ReceiveRequestAttemptId: it redelivers the same messages, if all are still in flight
+// from that attempt.
+func (s *spool) replayAttempt(r *Receive, out *Response) bool {
 	var receipts []Receipt
 	if memo := s.recall("r" + r.Attempt); memo != nil {
 		s.tx.fail(json.Unmarshal(memo, &receipts))
@@ -167,7 +167,7 @@ func (s *spool) repeat(r *Receive, out *Response) bool {
 		all = append(all, m)
 	}
 	for _, m := range all {
-		s.handOut(m, r.Hide, out)
+		s.deliver(m, r.Hide, out)
 	}
 	return len(all) > 0
 }
@@ -193,7 +193,7 @@ func (s *spool) change(c Change) Outcome {
 // usable destination.
 func (s *spool) move(r *Move, out *Response) {
 	s.reveal()
-	for may := s.step(); out.Moved < r.Max && s.Line.First < s.Line.End && may(); {
+	for may := s.workBudget(); out.Moved < r.Max && s.Line.First < s.Line.End && may(); {
 		m := s.front()
 		if m == nil || s.retire(m, new(Receive)) {
 			continue
@@ -214,7 +214,7 @@ func (s *spool) move(r *Move, out *Response) {
 // remaining message.
 func (s *spool) sweep(out *Response) {
 	s.reveal()
-	may := s.step()
+	may := s.workBudget()
 	if s.Total() > 0 {
 		s.tx.scan(s.ID.key(stateRow, s.Numbers.First), s.ID.key(stateRow, s.Numbers.End), func(key *keys.Decoder) bool {
 			s.Numbers.First = int64(key.Uint64())

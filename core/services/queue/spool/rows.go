@@ -180,7 +180,7 @@ func (tx *transaction) batch(owner string) (b *kv.Batch, ready []string) {
 		if s.written || s.head != s.stored {
 			b.Put(key, encode(&s.head, s.ARN))
 		}
-		if s.sooner {
+		if s.wakeWaiters {
 			ready = append(ready, s.ARN)
 		}
 	}

@@ -16,22 +16,22 @@ const (
 	stepRows, stepBytes = 256, 4 << 20
 	// receiveBytes ends a receive early, because an account can have dozens of responses in memory.
 	receiveBytes = 1 << 20
-	// leastLookahead is the initial head.Lookahead, the timer scan window in milliseconds. It doubles with each scan.
+	// minLookahead is the initial head.Lookahead, the timer scan window in milliseconds. It doubles with each scan.
 	// So a busy spool does not scan the same deleted timers often, and an idle spool is rarely scanned.
-	leastLookahead = 250
-	memoTime       = 5 * time.Minute
+	minLookahead = 250
+	memoTime     = 5 * time.Minute
 )
 
 // spool is a transaction's working copy of one spool (a queue's message store).
 type spool struct {
 	Spec
 	head
-	tx       *transaction
-	stored   head
-	revision kv.Index
-	earliest int64 // earliest of the timers that the transaction has set
-	written  bool
-	sooner   bool // waiting receivers must check for messages again
+	tx          *transaction
+	stored      head
+	revision    kv.Index
+	earliest    int64 // earliest of the timers that the transaction has set
+	written     bool
+	wakeWaiters bool // waiting receivers must check for messages again
 }
 
 type message struct {
@@ -70,7 +70,7 @@ func (s *spool) body(m *message) []byte {
 // save writes the state of a message. A message that can be received now joins the ready queue (Line).
 func (s *spool) save(m *message) {
 	if m.HiddenUntil == 0 && m.Previous == 0 && m.Position == 0 {
-		m.Position, s.sooner = s.Line.End, true
+		m.Position, s.wakeWaiters = s.Line.End, true
 		s.Line.End++
 		s.set(s.ID.key(lineRow, m.Position), encode(m.Number))
 	}
@@ -94,7 +94,7 @@ func (s *spool) place(m *message, hide time.Duration) {
 	if hide > 0 {
 		m.HiddenUntil = s.tx.now + hide.Milliseconds()
 		if !s.hasTimers() || m.HiddenUntil < s.Due {
-			s.Due, s.Lookahead, s.sooner = m.HiddenUntil, leastLookahead, true
+			s.Due, s.Lookahead, s.wakeWaiters = m.HiddenUntil, minLookahead, true
 		}
 		s.earliest = min(s.earliest, m.HiddenUntil)
 		s.set(s.ID.key(timerRow, m.HiddenUntil, m.Number), []byte{byte(schema)})

@@ -134,7 +134,7 @@ func TestTwoStoresDeliverEachMessageOnce(t *testing.T) {
 func TestSpoolIsDroppedOnAFullDisk(t *testing.T) {
 	f := newFixture(t, false)
 	f.send("a1")
-	tight := localtest.NewTight(t, f.KV)
+	tight := localtest.NewLowSpace(t, f.KV)
 	tight.Short.Store(true)
 	f.KV = tight
 	f.do(Request{Drop: true})

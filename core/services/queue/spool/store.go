@@ -42,8 +42,8 @@ type Store struct {
 	OnReady func(arn string)
 
 	mu      sync.Mutex
-	lanes   map[string]*lane   // keyed by service and account
-	lounges map[string]*lounge // keyed by ARN
+	lanes   map[string]*lane      // keyed by service and account
+	lounges map[string]*pollQueue // keyed by ARN
 }
 
 // lane queues one account's requests for group commit. The first request's goroutine leads, and commits for the others.

@@ -12,9 +12,9 @@ import (
 // recheck is the fallback polling interval in a cluster, where a wake-up call may be lost.
 const recheck = 3 * time.Second
 
-// lounge holds the long polls of a queue on this node. Only one poll is woken at a time, so a message causes one or two
-// receives however many polls wait.
-type lounge struct {
+// pollQueue holds the long polls of a queue on this node. Only one poll is woken at a time, so a message causes one or
+// two receives however many polls wait.
+type pollQueue struct {
 	turn, woken chan struct{}
 
 	// Guarded by Store.mu:
@@ -40,15 +40,15 @@ func (s *Store) Wake(arns []string) {
 
 // count adjusts a queue's number of long polls by polls and returns its lounge, which is dropped when the number
 // reaches zero.
-func (s *Store) count(arn string, polls int) *lounge {
+func (s *Store) count(arn string, polls int) *pollQueue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.lounges == nil {
-		s.lounges = map[string]*lounge{}
+		s.lounges = map[string]*pollQueue{}
 	}
 	l := s.lounges[arn]
 	if l == nil {
-		l = &lounge{turn: make(chan struct{}, 1), woken: make(chan struct{}, 1)}
+		l = &pollQueue{turn: make(chan struct{}, 1), woken: make(chan struct{}, 1)}
 		s.lounges[arn] = l
 	}
 	if l.polls += polls; l.polls == 0 {
@@ -88,7 +88,7 @@ func (s *Store) Poll(ctx context.Context, p Poll) ([]Message, error) {
 			if out.More && time.Since(began) < max(p.Wait, time.Second) {
 				continue
 			}
-			quiet = s.noteQuiet(l, wakes, out)
+			quiet = s.cacheEmptyResult(l, wakes, out)
 		}
 		left := p.Wait - time.Since(began)
 		if left <= 0 {
@@ -113,10 +113,11 @@ func (s *Store) Poll(ctx context.Context, p Poll) ([]Message, error) {
 	}
 }
 
-// noteQuiet records how long the result of an empty receive holds, unless a wake has come since the receive began.
-func (s *Store) noteQuiet(l *lounge, wakes uint64, out *Response) time.Duration {
+// cacheEmptyResult records how long the result of an empty receive holds, unless a wake has come since the receive
+// began.
+func (s *Store) cacheEmptyResult(l *pollQueue, wakes uint64, out *Response) time.Duration {
 	quiet := time.Minute
-	if !kv.Alone(s.KV) {
+	if !kv.Standalone(s.KV) {
 		quiet = recheck
 	}
 	quiet = min(quiet, cmp.Or(out.Next, quiet))

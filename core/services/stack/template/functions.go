@@ -48,7 +48,7 @@ var usage = map[string]string{
 	"Fn::ValueOfAll":       "Fn::ValueOfAll requires a parameter type and an attribute, and is only for Rules.",
 }
 
-func misused(function string) error {
+func invalidUse(function string) error {
 	if usage[function] == "" {
 		return Invalid("Template Error: Encountered unsupported function: %s", errs.Clip(function))
 	}
@@ -59,7 +59,7 @@ func misused(function string) error {
 func (s *Scope) call(name string, argument any) (any, error) {
 	switch name { // these evaluate their own arguments
 	case "Fn::If":
-		return s.choose(List(argument))
+		return s.evalIf(List(argument))
 	case "Fn::Select":
 		return s.selectItem(List(argument))
 	case "Fn::Sub":
@@ -82,7 +82,7 @@ func (s *Scope) call(name string, argument any) (any, error) {
 		if name == "Fn::GetStackOutput" && v["StackName"] != nil && v["OutputName"] != nil {
 			return s.lookup(name, Text(v["StackName"]), Text(v["OutputName"]), Text(v["Region"]), Text(v["RoleArn"]))
 		}
-		return nil, misused(name)
+		return nil, invalidUse(name)
 	}
 	return s.callWithText(name, Text(v))
 }
@@ -103,11 +103,11 @@ func (s *Scope) callWithText(name, text string) (any, error) {
 	case name == "Fn::GetAZs", name == "Fn::ImportValue", name == "Fn::RefAll" && s.section == "Rules":
 		return s.lookup(name, text)
 	}
-	return nil, misused(name)
+	return nil, invalidUse(name)
 }
 
-// texts returns the leading scalars of list as strings, stopping at the first non-scalar.
-func texts(list []any) (out []string) {
+// leadingScalars returns the leading scalars of list as strings, stopping at the first non-scalar.
+func leadingScalars(list []any) (out []string) {
 	for _, item := range list {
 		text, ok := Scalar(item)
 		if !ok {
@@ -119,7 +119,7 @@ func texts(list []any) (out []string) {
 }
 
 func (s *Scope) callWithList(name string, args []any) (any, error) {
-	text := texts(args)
+	text := leadingScalars(args)
 	switch pair := len(args) == 2 && len(text) == 2; {
 	case name == "Fn::GetAtt" && pair && text[0] != "" && text[1] != "":
 		return s.reference(text[0], text[1])
@@ -156,14 +156,14 @@ func predicate(name string, args []any) (any, error) {
 	case name == "Fn::Equals" && len(args) == 1: // the other is AWS::NoValue
 		return Text(args[0]) == "", nil
 	case len(args) != 2:
-	case name == "Fn::Equals" && len(texts(args)) == 2:
+	case name == "Fn::Equals" && len(leadingScalars(args)) == 2:
 		return Equal(args[0], args[1]), nil
 	case name == "Fn::Contains":
 		return subset(args[1], args[0]), nil
 	case name == "Fn::EachMemberEquals", name == "Fn::EachMemberIn":
 		return subset(args[0], args[1]), nil
 	}
-	return nil, misused(name)
+	return nil, invalidUse(name)
 }
 
 // subset reports whether each item of some is an item of all.
@@ -180,10 +180,10 @@ func subset(some, all any) bool {
 	return true
 }
 
-// choose implements Fn::If. It evaluates only the selected branch.
-func (s *Scope) choose(args []any) (any, error) {
+// evalIf implements Fn::If. It evaluates only the selected branch.
+func (s *Scope) evalIf(args []any) (any, error) {
 	if len(args) != 3 {
-		return nil, misused("Fn::If")
+		return nil, invalidUse("Fn::If")
 	}
 	name := Text(args[0])
 	if s.Section("Conditions")[name] == nil {
@@ -199,7 +199,7 @@ func (s *Scope) choose(args []any) (any, error) {
 
 func (s *Scope) selectItem(args []any) (any, error) {
 	if len(args) != 2 {
-		return nil, misused("Fn::Select")
+		return nil, invalidUse("Fn::Select")
 	}
 	index, err := s.eval(args[0])
 	if err != nil {
@@ -212,7 +212,7 @@ func (s *Scope) selectItem(args []any) (any, error) {
 	list, isList := items.([]any)
 	switch n, err := strconv.Atoi(Text(index)); {
 	case err != nil || !isList:
-		return nil, misused("Fn::Select")
+		return nil, invalidUse("Fn::Select")
 	case n < 0 || n >= len(list):
 		return nil, Invalid("Template error: Fn::Select cannot select nonexistent value at index %d", n)
 	default:
@@ -245,9 +245,9 @@ func (s *Scope) split(delimiter, text string) (any, error) {
 }
 
 func (s *Scope) join(delimiter string, items []any) (any, error) {
-	parts := texts(items)
+	parts := leadingScalars(items)
 	if len(parts) != len(items) {
-		return nil, misused("Fn::Join")
+		return nil, invalidUse("Fn::Join")
 	}
 	if err := s.left.spend(len(delimiter)*len(parts), 0); err != nil {
 		return nil, err
@@ -274,9 +274,9 @@ func (s *Scope) findInMap(path []string, options []any) (any, error) {
 
 // substitute implements Fn::Sub.
 func (s *Scope) substitute(args []any) (any, error) {
-	text := texts(args)
+	text := leadingScalars(args)
 	if len(text) != 1 || len(args) > 2 {
-		return nil, misused("Fn::Sub")
+		return nil, invalidUse("Fn::Sub")
 	}
 	declared, _ := args[len(args)-1].(Object)
 	variables, err := mapChildren(declared, s.eval)
@@ -323,7 +323,7 @@ func subnets(block, count, hostBits string) (any, error) {
 	bits, _ := strconv.Atoi(hostBits)
 	length := prefix.Addr().BitLen() - bits
 	if err != nil || n < 1 || bits < 1 || length < prefix.Bits() || n > 1<<min(8, length-prefix.Bits()) {
-		return nil, misused("Fn::Cidr")
+		return nil, invalidUse("Fn::Cidr")
 	}
 	raw := prefix.Masked().Addr().AsSlice()
 	next, step := new(big.Int).SetBytes(raw), new(big.Int).Lsh(big.NewInt(1), uint(bits))

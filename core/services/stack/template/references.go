@@ -55,7 +55,7 @@ func joinLiterals(argument any) any {
 	}
 	joined := []any{}
 	for len(items) > 0 {
-		literals := texts(items)
+		literals := leadingScalars(items)
 		if len(literals) == 0 {
 			joined = append(joined, items[0])
 		} else {

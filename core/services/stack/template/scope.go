@@ -86,7 +86,7 @@ func (s *Scope) Condition(name string) (bool, error) {
 	s.conditions[name] = nil
 	inner := *s // a condition has the same value in every evaluation
 	inner.section, inner.Mask, inner.Used, inner.Lookup = "Conditions", false, nil, nil
-	value, err := inner.truth(expression)
+	value, err := inner.evalBool(expression)
 	s.left = inner.left
 	if err != nil {
 		delete(s.conditions, name)
@@ -101,7 +101,7 @@ func SecretFailure() error {
 	return Invalid("Template error: a function has failed on a value with NoEcho.")
 }
 
-func (s *Scope) truth(expression any) (bool, error) {
+func (s *Scope) evalBool(expression any) (bool, error) {
 	s.readSecret = false
 	v, err := s.eval(expression)
 	if err != nil && s.readSecret && errs.KindOf(err) == errs.Invalid {
@@ -119,14 +119,14 @@ func (s *Scope) CheckRules() error {
 	for _, name := range Names(s.Section("Rules")) {
 		rule := s.Section("Rules")[name]
 		if condition := Member(rule, "RuleCondition"); condition != nil {
-			if applies, err := s.truth(condition); err != nil {
+			if applies, err := s.evalBool(condition); err != nil {
 				return err
 			} else if !applies {
 				continue
 			}
 		}
 		for _, a := range List(Member(rule, "Assertions")) {
-			if holds, err := s.truth(Member(a, "Assert")); err != nil {
+			if holds, err := s.evalBool(Member(a, "Assert")); err != nil {
 				return err
 			} else if !holds {
 				return Invalid("Parameter validation failed: assertion error in rule %s: %.1024s", errs.Clip(name),

@@ -218,10 +218,10 @@ func (e *expander) loop(args []any, outer map[string]string, depth int) (parts [
 		return nil, err
 	}
 	items, ok := collection.([]any)
-	if !ok || len(texts(items)) != len(items) {
+	if !ok || len(leadingScalars(items)) != len(items) {
 		return nil, invalid
 	}
-	if suspect != "" && slices.ContainsFunc(texts(items), startsSyntax.MatchString) {
+	if suspect != "" && slices.ContainsFunc(leadingScalars(items), startsSyntax.MatchString) {
 		return nil, Invalid("Template error: Fn::ForEach cannot use parameter %s, because its value could start a "+
 			"variable or a dynamic reference.", suspect)
 	}

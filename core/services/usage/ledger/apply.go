@@ -15,7 +15,7 @@ const rememberedIDs = 16 * meter.MaxDelivery
 // apply posts one usage record from the inbox to the ledger.
 func (t *tx) apply(r *meter.Record) error {
 	for _, c := range r.Changes {
-		if err := t.applyChange(c, t.within(r.At)); err != nil {
+		if err := t.applyChange(c, t.clampTime(r.At)); err != nil {
 			return err
 		}
 	}
@@ -38,8 +38,8 @@ func (t *tx) apply(r *meter.Record) error {
 	return nil
 }
 
-// within returns the nearest time that is neither in a closed month nor in the future.
-func (t *tx) within(at int64) int64 { return max(min(at, t.now), t.head.Closed) }
+// clampTime returns the nearest time that is neither in a closed month nor in the future.
+func (t *tx) clampTime(at int64) int64 { return max(min(at, t.now), t.head.Closed) }
 
 // settle writes a resource's usage up to at to its daily usage rows (sheets), and returns its state for the caller to
 // modify.
@@ -164,7 +164,7 @@ func (t *tx) setTags(r meter.Resource, s *state, tags string) {
 
 // applyDelta adjusts a level (a gauge, such as stored bytes) from a.At onward. Deltas may come in any order.
 func (t *tx) applyDelta(a meter.Amount) {
-	at := t.within(a.At)
+	at := t.clampTime(a.At)
 	s := t.settle(a.Resource, at)
 	s.spread(a.Type, a.N, at, s.Since, t.writer(a.Resource, s))
 	s.addLevel(a.Type, a.N)
@@ -176,6 +176,6 @@ func (t *tx) applyCount(a meter.Amount) {
 	if !exists {
 		a.Resource.ID = ""
 	}
-	at := t.within(a.At)
+	at := t.clampTime(a.At)
 	t.writer(a.Resource, s)(DayOf(at), a.Type, line{at % Day / Hour, 1, a.N})
 }

@@ -38,8 +38,8 @@ func (p *pass) survey(ctx context.Context) (err error) {
 	return p.surveyStocks(ctx)
 }
 
-// skipDamaged lets the survey continue after a row that cannot be decoded, so that months are still closed.
-func (p *pass) skipDamaged(r meter.Resource, err error) error {
+// skipCorrupt lets the survey continue after a row that cannot be decoded, so that months are still closed.
+func (p *pass) skipCorrupt(r meter.Resource, err error) error {
 	if errors.Is(err, controlstore.ErrMalformed) || errors.Is(err, controlstore.ErrSchema) {
 		p.Logger.Error("the usage of a resource cannot be checked", "resource", r, "err", err)
 		return nil
@@ -138,7 +138,7 @@ func (p *pass) journal(ctx context.Context, names []string, rows map[string]kv.V
 func (p *pass) surveyStock(ctx context.Context, r meter.Resource) error {
 	stock, err := p.Stocks[r.Service](ctx, r)
 	if err != nil {
-		return p.skipDamaged(r, err)
+		return p.skipCorrupt(r, err)
 	}
 	var s state
 	err = kv.Read(ctx, p.Store, Shard, func(v kv.View) error { _, err := get(v, stateKey(r), &s); return err })
@@ -148,7 +148,7 @@ func (p *pass) surveyStock(ctx context.Context, r meter.Resource) error {
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil
 	} else if err != nil || len(s.Levels) == 0 {
-		return p.skipDamaged(r, err)
+		return p.skipCorrupt(r, err)
 	}
 	shards, err := p.busyShards(ctx)
 	if err != nil {
@@ -159,7 +159,7 @@ func (p *pass) surveyStock(ctx context.Context, r meter.Resource) error {
 			continue
 		}
 		var others state
-		err := kv.Read(ctx, p.Store, shard, func(v kv.View) error { return addWaiting(v, r, &others) })
+		err := kv.Read(ctx, p.Store, shard, func(v kv.View) error { return addPendingDeltas(v, r, &others) })
 		if err != nil || others.Levels != nil {
 			return err
 		}
@@ -198,7 +198,7 @@ func (p *pass) subtractStock(ctx context.Context, r meter.Resource, stock *meter
 	err = kv.Read(ctx, p.Store, stock.Shard, func(v kv.View) error {
 		total, err := stock.Total(v)
 		if err == nil && !s.addsUpTo(total) {
-			err = addWaiting(v, r, s)
+			err = addPendingDeltas(v, r, s)
 		}
 		if err != nil || s.addsUpTo(total) {
 			clear(s.Levels)
@@ -231,8 +231,8 @@ func (s *state) addsUpTo(total int64) bool {
 	return total == 0
 }
 
-// addWaiting adds a resource's pending deltas in one shard to the state to.
-func addWaiting(v kv.View, r meter.Resource, to *state) error {
+// addPendingDeltas adds a resource's pending deltas in one shard to the state to.
+func addPendingDeltas(v kv.View, r meter.Resource, to *state) error {
 	add := func(deltas ...meter.Amount) {
 		for _, a := range deltas {
 			if a.Resource == r {

@@ -27,7 +27,7 @@ func OpenShards(t testing.TB, fs vfs.FS, shards int) kv.Store {
 	t.Helper()
 	c := local.Default("/kv")
 	c.FS, c.Shards, c.ReserveBytes, c.CacheBytes, c.MemTableBytes = fs, shards, 0, 1<<20, 4<<20
-	c.DerivedBytes, c.Program = 1<<10, "test" // tiny, so that tests exercise derived tables both in memory and on disk
+	c.DerivedBytes, c.BuildID = 1<<10, "test" // tiny, so that tests exercise derived tables both in memory and on disk
 
 	// Without a reserve, the check has no effect. By default it would run millions of times in weeks of virtual time.
 	c.SpaceInterval = time.Hour

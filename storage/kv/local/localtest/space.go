@@ -11,15 +11,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
-// Tight wraps a store and simulates low disk space while Short is set.
-type Tight struct {
+// LowSpace wraps a store and simulates low disk space while Short is set.
+type LowSpace struct {
 	kv.Store
 	Short atomic.Bool
-	judge *local.Store // a store that is always low on space; its Admit decides which batches pass
+	full  *local.Store // a store that is always low on space; its Admit decides which batches pass
 }
 
-// NewTight wraps a store.
-func NewTight(t testing.TB, store kv.Store) *Tight {
+// NewLowSpace wraps a store.
+func NewLowSpace(t testing.TB, store kv.Store) *LowSpace {
 	t.Helper()
 	fs, c := vfs.NewMem(), local.Default("/kv")
 	fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: c.ReserveBytes * 3 / 4, TotalBytes: 1 << 40})
@@ -29,12 +29,12 @@ func NewTight(t testing.TB, store kv.Store) *Tight {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = judge.Close() })
-	return &Tight{Store: store, judge: judge}
+	return &LowSpace{Store: store, full: judge}
 }
 
 // Commit implements kv.Store.
-func (s *Tight) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
-	if err := s.judge.Admit(ctx, b); err != nil && s.Short.Load() {
+func (s *LowSpace) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
+	if err := s.full.Admit(ctx, b); err != nil && s.Short.Load() {
 		return kv.Result{}, err
 	}
 	return s.Store.Commit(ctx, shard, b)

@@ -29,20 +29,20 @@ type Snapshots interface {
 }
 
 // NewTransfers returns a concurrency limiter with MaxTransfers slots, for one kind of transfer.
-func NewTransfers() *controller.Turns {
-	return controller.NewTurns(MaxTransfers, controller.SpareSlots)
+func NewTransfers() *controller.FairSemaphore {
+	return controller.NewFairSemaphore(MaxTransfers, controller.SpareSlots)
 }
 
 // Creator creates disk files. It is safe for concurrent use.
 type Creator struct {
 	snapshots         Snapshots
 	disk              diskspace.Disk
-	creates, restores *controller.Turns
+	creates, restores *controller.FairSemaphore
 }
 
 // NewCreator returns a Creator for disk. parallel limits how many empty files it creates concurrently.
 func NewCreator(snapshots Snapshots, disk diskspace.Disk, parallel int) *Creator {
-	return &Creator{snapshots, disk, controller.NewTurns(parallel, controller.SpareSlots), NewTransfers()}
+	return &Creator{snapshots, disk, controller.NewFairSemaphore(parallel, controller.SpareSlots), NewTransfers()}
 }
 
 // Create creates a disk file, with the content of a snapshot unless from is nil. It returns diskspace.ErrFull if the
