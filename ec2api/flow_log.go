@@ -56,7 +56,7 @@ func (s *Server) checkFlowDestination(ctx context.Context, c *Call, in *model.Cr
 	case in.DestinationOptions != nil:
 		return invalid("DestinationOptions are applicable only for s3 delivery.")
 	}
-	return s.cfg.Policy.PassRole(ctx, s.caller(c), role, flowlog.RoleService, nil)
+	return s.encodeDenial(c, s.cfg.Policy.PassRole(ctx, s.caller(c), role, flowlog.RoleService, nil))
 }
 
 var flowLogFilters = filter.Set[model.FlowLog]{
