@@ -86,7 +86,7 @@ func TestDialectBuckets(t *testing.T) {
 			}
 			return status("private") + "; " + status("public-read") + "; " + status("authenticated-read")
 		}, "404 NoSuchBucketPolicy; 404 NoSuchBucketPolicy; 404 NoSuchBucketPolicy", "200 false; 200 true; 200 true"},
-		{"OddExpiresDenied", func(t *testing.T, f *fixture) string {
+		{"InvalidExpiresDenied", func(t *testing.T, f *fixture) string {
 			f.bucket("presign")
 			now := time.Now().UTC()
 			var got []string
@@ -185,7 +185,7 @@ func TestDialectBuckets(t *testing.T) {
 			a := f.do("GET", "/empty?list-type=2&continuation-token=&start-after=l", "")
 			return fmt.Sprint(brief(a, "Key"), " ", strings.Contains(a.body, "<ContinuationToken></ContinuationToken>"))
 		}, "400 InvalidArgument false", "200 key true"},
-		{"StartAfterBesideToken", func(t *testing.T, f *fixture) string {
+		{"StartAfterWithToken", func(t *testing.T, f *fixture) string {
 			f.bucket("after")
 			testutil.Must(t, errors.Join(f.succeeds("PUT", "/after/a"), f.succeeds("PUT", "/after/b"),
 				f.succeeds("PUT", "/after/c")))

@@ -60,7 +60,7 @@ func TestDialectPolicies(t *testing.T) {
 				statement("s", two.account, "arn:aws:s3:::sids"))
 			return got + "; " + list(one.Client, "sids") + "; " + list(two.Client, "sids")
 		}, "400 MalformedPolicy; 403 AccessDenied; 403 AccessDenied", "200; 200; 200"},
-		{"PolicyNamesUnfit", func(t *testing.T, f *fixture) string {
+		{"PolicyNamesUnchecked", func(t *testing.T, f *fixture) string {
 			f.bucket("names")
 			var got []string
 			for _, change := range [][2]string{{"s3:ListBucket", "s3:ListBuckets"}, {"s3:ListBucket", "s3:GetObject"},

@@ -26,13 +26,13 @@ mutant 'a snapshot keeps deleted rows' storage/kv/local/replica.go 's/w.DeleteRa
 mutant 'two replicas on one node are enough' storage/blobpool/pool.go 's/!v.spread ||/true ||/' storage/blobpool/remote TestWriteNeeds
 mutant 'any certificate is accepted' storage/peer/identity.go 's/ed25519.Verify(.*/true/' storage/peer Test
 mutant 'an outdated disk is believed' storage/pebbledb/mirrorfs/mirror.go 's/records\[i\].Epoch != last.Epoch/records[i].Epoch == 0 \&\& last.Epoch > 0/' storage/pebbledb/mirrorfs TestDisksFail
-mutant 'requests use old caches' storage/cluster/store.go 's/if s.Alone() {/if true {/' integration/cluster TestAnyNode/keys
+mutant 'requests use old caches' storage/cluster/store.go 's/if s.Standalone() {/if true {/' integration/cluster TestAnyNode/keys
 mutant 'a node from an older copy votes' $r/witness.go 's/have >= seen\[s\]/true/' $r TestNodeFromAnOlder
 mutant 'a copy forgets what it is' $r/witness.go 's/mark != nil ||/mark != nil \&\& false ||/' $r TestCopyWithout
 mutant 'logs keep nothing for others' $r/retention.go 's/case from >= needed ||/case true ||/' $r 'TestRestartedNode|TestSlowNode'
 mutant 'a node that lost its log votes' $r/refill.go 's/if s == kv.Control {/if false {/' $r TestNodeThatLostItsLog
 mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.Term/true/; /VerifyLeader/d' $r TestNodeWithALater
-mutant 'two candidates split the vote' $r/election.go 's/if !g.giveWay(string(req.ID)) ||/if false \&\&/; /^\tg.giveWay/d' $r TestSimultaneousCandidates
+mutant 'two candidates split the vote' $r/election.go 's/if !g.yieldToCandidate(string(req.ID)) ||/if false \&\&/; /^\tg.yieldToCandidate/d' $r TestSimultaneousCandidates
 mutant 'a read waits for a lost leader' $r/election.go 's/(\*cancel)()//' $r TestFailover
 mutant 'a backup does not wait for one moment' $r/pause.go 's/for range 4 {/& return f();/' $r TestPause
 mutant 'the replica on a second node is spare' storage/repair/plan.go 's/!isNeededHandoff(.*/true/' storage/repair TestReplicatorKeeps

@@ -27,7 +27,7 @@ mutant 'SQS does not deduplicate a repeated send' core/services/queue/spool/oper
 mutant 'tiering leaves deleted data in the remote tier' core/s3/object/cold/collect.go \
 	's/if all.ofTarget(g.Body.Target) != nil {/if false {/' operator
 mutant 'replication counts a broken transfer as completed' core/s3/object/replication/worker.go \
-	's/w.activity.note(b, e, err)/err = nil/' replication
+	's/w.activity.record(b, e, err)/err = nil/' replication
 mutant 'account deletion leaves the queues' core/resource/closure/deletion.go \
 	's/slices.Reverse(rows)/rows = slices.DeleteFunc(rows, func(row string) bool { return row[:6] == "queue." }); &/' operator
 exit $missed

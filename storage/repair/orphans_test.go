@@ -89,7 +89,7 @@ func TestNoOrphanIsRemovedInDoubt(t *testing.T) {
 	mc.withoutRecords(1)
 	if _, err := mc.rep.CollectOrphansOnce(mc.ctx, time.Now().Add(25*time.Hour)); !errors.Is(err,
 		repair.ErrOrphanRemovalPaused) {
-		t.Errorf("the search returned %v, want ErrDoubt", err)
+		t.Errorf("the search returned %v, want ErrOrphanRemovalPaused", err)
 	}
 	doubt = nil
 	mc.wantSearch("after the doubt", 1, 0)

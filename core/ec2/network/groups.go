@@ -338,7 +338,7 @@ type RuleDescription struct {
 func (s *Service) SetRuleDescriptions(
 	ctx context.Context, account, id string, egress bool, specs []RuleSpec, byID []RuleDescription,
 ) error {
-	return changeRules(ctx, s, "network.DescribeRules", account, id, specs, func(tx *Tx) error {
+	return changeRules(ctx, s, "network.SetRuleDescriptions", account, id, specs, func(tx *Tx) error {
 		g, err := tx.ownGroup(id)
 		if err != nil {
 			return err

@@ -250,7 +250,7 @@ func (s *ConfigService) BucketConfig(
 		return nil, failed("object.BucketConfig", bucket, err)
 	}
 	if k == ConfigPolicy {
-		text, err := s.iam.WithPresentNames(string(b.settings.docs[k]), b.settings.named)
+		text, err := s.iam.WithCurrentNames(string(b.settings.docs[k]), b.settings.named)
 		return []byte(text), err
 	}
 	return b.settings.docs[k], nil

@@ -115,7 +115,7 @@ func (s *ConfigService) addPolicyStatement(ctx context.Context, who *iam.Princip
 	if err != nil {
 		return err
 	}
-	text, err := s.iam.WithPresentNames(string(b.settings.docs[ConfigPolicy]), b.settings.named)
+	text, err := s.iam.WithCurrentNames(string(b.settings.docs[ConfigPolicy]), b.settings.named)
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ type Authority interface {
 	Account(ctx context.Context, id string) (iam.Account, error)
 	AccountByCanonicalID(ctx context.Context, canonical string) (iam.Account, error)
 	Named(ctx context.Context, doc *policy.Document) (map[string]string, error)
-	WithPresentNames(document string, named map[string]string) (string, error)
+	WithCurrentNames(document string, named map[string]string) (string, error)
 }
 
 // Config configures a Service.

@@ -91,7 +91,7 @@ func (r *rules) Principals(_ context.Context, account string) ([]iam.Principal, 
 	return []iam.Principal{principal(account)}, nil
 }
 
-func (r *rules) WithPresentNames(document string, _ map[string]string) (string, error) {
+func (r *rules) WithCurrentNames(document string, _ map[string]string) (string, error) {
 	return document, nil
 }
 
