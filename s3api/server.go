@@ -233,7 +233,7 @@ func (s *Server) admit(fctx *fasthttp.RequestCtx) (*request, error) {
 	return r, cmp.Or(r.awaitSlot(), err)
 }
 
-// lockMerge waits for admission under the limits of the caller's account, and returns SlowDown if it is refused.
+// awaitSlot waits for admission under the limits of the caller's account, and returns SlowDown if it is refused.
 func (r *request) awaitSlot() error {
 	if !httpd.Admit(r.fctx, r.who.AccountID, throttle.Streamed) {
 		return s3err.New(s3err.SlowDown)

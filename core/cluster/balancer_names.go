@@ -43,7 +43,7 @@ func (n *Node) ServeBalancerNames(resolve func(ctx context.Context, name, zone s
 }
 
 // ResolveBalancer returns the addresses of the load balancer with a DNS name, or none. Unless it has a result cached
-// within the last five seconds, it asks a storage node. For an unknown name, checkPreVote must allow that. If it cannot
+// within the last five seconds, it asks a storage node. For an unknown name, mayAsk must allow that. If it cannot
 // ask, it returns the last known addresses, or else an error.
 func (n *Node) ResolveBalancer(ctx context.Context, name, zone string, mayAsk func() bool) ([]netip.Addr, error) {
 	key := zone + " " + name

@@ -13,7 +13,7 @@ type Message = dns.Msg
 
 // Hosted looks up a question in the tenants' hosted zones, and returns the response code, authoritative flag and record
 // sections. It returns nil if no zone visible to the client has the name. It does not follow CNAMEs. An error becomes
-// SERVFAIL. For checkPreVote, see PublicNames.Balancers.
+// SERVFAIL. For mayAsk, see PublicNames.Balancers.
 type Hosted func(ctx context.Context, name string, qtype uint16, from Client, mayAsk func() bool) (*Message, error)
 
 const maxCNAMEs = 8 // maximum length of a CNAME chain

@@ -18,7 +18,7 @@ type PublicNames struct {
 	Domain string // in lower case, without a final dot; empty means no names
 	Pool   []netip.Prefix
 	// Balancers returns the addresses of the load balancer with a name, if there is one. It may be nil. Before it asks
-	// another machine, it must call checkPreVote, which limits the rate for each Server. An error becomes SERVFAIL.
+	// another machine, it must call mayAsk, which limits the rate for each Server. An error becomes SERVFAIL.
 	Balancers func(ctx context.Context, name string, from Client, mayAsk func() bool) ([]netip.Addr, error)
 	Hosted    Hosted // may be nil
 }

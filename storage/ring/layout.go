@@ -263,7 +263,7 @@ func slotOf(row []int32, d int32) int {
 	return -1
 }
 
-// reactivate puts device d into partitions whose blobs it has, while it is below its target. It takes an empty slot, or
+// reassign puts device d into partitions whose blobs it has, while it is below its target. It takes an empty slot, or
 // else that of the device which is furthest above its target. The minimum time between moves (Config.Window) does not
 // apply, because few blobs move.
 func (l *layout) reassign(d int32, held []Held) {

@@ -111,7 +111,7 @@ func (s *Service) reportVolumes(
 	})
 }
 
-// errObjectsRemain aborts a report without a commit.
+// errNoCommit aborts a report without a commit.
 var errNoCommit = errors.New("hosting: the volume has left the host")
 
 // reportVolume applies f to a volume in a transaction, unless the volume was deleted or has left observed.Host.

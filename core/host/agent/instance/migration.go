@@ -26,7 +26,7 @@ import (
 //     the instance and of all its volumes. The transfer ends with both VMs paused, and the target resumes its VM only
 //     when its own reconcile reads that the instance is there.
 //  2. Each attempt has a number. The target accepts only calls with the number in the record, and FinishMove succeeds
-//     only for that number. The source ends the attempt by a commit before it resumes its guest (revokeAccess), so a
+//     only for that number. The source ends the attempt by a commit before it resumes its guest (abortMigration), so a
 //     FinishMove that was still in flight can no longer take effect.
 //  3. The source holds the locks of all volumes throughout an attempt, and begins none while a snapshot or a
 //     modification is pending. So only the guest and the migration itself change the files.
@@ -113,7 +113,7 @@ func pause(ctx context.Context, d time.Duration) error {
 	})
 }
 
-// revokeAccess aborts the current migration attempt and resumes the guest. If the instance has already moved, it
+// abortMigration aborts the current migration attempt and resumes the guest. If the instance has already moved, it
 // returns nil without resuming.
 func (c *Controller) abortMigration(ctx context.Context, seen *records.Instance) (*records.Instance, error) {
 	if err := c.cfg.Hosting.RetryMove(ctx, seen); err != nil {
