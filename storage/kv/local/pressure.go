@@ -17,7 +17,7 @@ const (
 	neverStall   = 16 // Pebble's own limits are higher by this factor
 )
 
-// interval of measurements while commits wait, in addition to those after events
+// pressurePoll is the measurement interval while commits wait, in addition to those after events
 const pressurePoll = 20 * time.Millisecond
 
 // pressure makes commits wait while flushes or compactions are too slow.
