@@ -203,6 +203,25 @@ func TestPolicyIsExecutedInEachPeriodWithoutACommit(t *testing.T) {
 	})
 }
 
+func TestSuspendedAlarmDoesNotRepeatItsScalingPolicy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, d := newFixture(t), above5("a", 10)
+		f.stop()
+		f.gate.Pauses = new(controller.Pauses)
+		f.start()
+		d.AlarmActions = []string{policy}
+		testutil.Must(t, f.put(d))
+		for n, x := range []float64{6, 7, 8, 9} {
+			f.measure("a", x, time.Now().Add(time.Duration(n)*10*time.Second))
+		}
+		f.expect(15*time.Second, "scale:6")
+		f.gate.Pauses.SetSuspended(map[controller.Work]bool{{Account: account, Resource: "cloudwatch:alarm/a"}: true})
+		f.expect(20 * time.Second)
+		f.gate.Pauses.SetSuspended(nil)
+		f.expect(10*time.Second, "scale:9")
+	})
+}
+
 func TestPercentileOfFewSamplesCanBeIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, d := newFixture(t), above5("a", 60)

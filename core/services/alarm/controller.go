@@ -170,6 +170,9 @@ func (e *evaluator) apply(ctx context.Context, a *Alarm, revision kv.Index, end 
 			return planTransition(tx, current, status)
 		})
 	}
+	if controller.Suspended(ctx, a.Account, a.workName()) {
+		return nil
+	}
 	for _, action := range a.actionsIn(a.State) {
 		if serviceOf(action) == "autoscaling" {
 			if err := e.executePolicy(ctx, a, action, status, time.Now()); err != nil {
