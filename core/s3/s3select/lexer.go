@@ -85,7 +85,7 @@ func continuesPath(out []token) bool {
 		return false
 	}
 	last := out[len(out)-1]
-	return last.kind == tokWord || last.kind == tokQuoted || last.is("]")
+	return last.kind == tokWord && !reserved(last.text) || last.kind == tokQuoted || last.is("]")
 }
 
 // quoted reads quoted text, in which a doubled quote stands for one quote.

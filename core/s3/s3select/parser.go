@@ -122,6 +122,9 @@ func (p *parser) selectList() error {
 		// alias.* also selects everything.
 		if t := p.peek(); t.kind == tokWord && p.pos+2 < len(p.tokens) && p.tokens[p.pos+1].is(".") &&
 			p.tokens[p.pos+2].is("*") {
+			if len(p.st.columns) > 0 {
+				return fail(codeUnsupported, "* cannot be combined with other columns")
+			}
 			p.pos += 3
 			p.st.star = true
 			return nil

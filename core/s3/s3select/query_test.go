@@ -128,6 +128,7 @@ func TestStatements(t *testing.T) {
 			`{"h":"2400-01-01T00:00:00.5Z","m":"1600-01-01T00:00:00.5Z"}`},
 		{doc, "{}", "select substring('abc', -3, 5), substring('abc', 2, 9223372036854775807) from S3Object",
 			`{"_1":"a","_2":"bc"}`},
+		{doc, `{"a":0.3}`, "select .5 as n from S3Object where a between .1 and .5", `{"n":0.5}`},
 		{doc, "", "select count(*) from S3Object", `{"_1":0}`},
 	} {
 		got, err := run(tc.sql, tc.in, tc.data)
@@ -183,6 +184,8 @@ func TestInvalidQueriesReturnErrorCodes(t *testing.T) {
 		{doc, "{}", "select lower() from S3Object", codeArguments},
 		{doc, "{}", "select sum(sum(x)) from S3Object", codeUnsupported},
 		{doc, "{}", "select 'a' like 'a' escape x, sum(x) from S3Object", codeUnsupported},
+		{doc, "{}", "select x, s.* from S3Object s", codeUnsupported},
+		{doc, "{}", "select to_string(utcnow(), '''Jan''') from S3Object", codeInvalidTime},
 		{doc, "{}", "select x, sum(x) from S3Object", codeUnsupported},
 		{doc, "{}", "select x from S3Object where sum(x) > 1", codeUnsupported},
 		{doc, "{}", "select x from S3Object limit x", codeToken},

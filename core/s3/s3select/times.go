@@ -85,7 +85,8 @@ func layoutOf(pattern string) (string, error) {
 
 // digitsOrNames reports whether Go would mistake quoted text for an element of a layout.
 func digitsOrNames(s string) bool {
-	return s != "" && s != time.Time{}.Format(s)
+	// No field of this time is formatted like the same field of Go's reference time.
+	return s != time.Date(1987, 11, 28, 10, 47, 58, 123456789, time.UTC).Format(s)
 }
 
 func parseByPattern(s, pattern string) (value, error) {
