@@ -100,7 +100,7 @@ var imageFilters = filter.Set[imageView]{
 		"virtualization-type":                        constant[imageView]("hvm"),
 		"kernel-id":                                  imageField("KernelId"), "platform": nil, "product-code": nil,
 		"product-code.type": nil, "ramdisk-id": imageField("RamdiskId"), "source-image-id": imageField("SourceImageId"),
-		"source-instance-id": imageField("SourceInstanceId"), "source-image-region": nil,
+		"source-instance-id": imageField("SourceInstanceId"), "source-image-region": imageField("SourceImageRegion"),
 		"public-ssm-parameter-name": nil, "owner-organization-path": nil,
 		"image-watermark.source-image-creation-time": nil, "image-watermark.source-image-id": nil,
 		"image-watermark.source-image-region": nil, "image-watermark.watermark-creation-time": nil,

@@ -133,7 +133,7 @@ func testPoliciesForInstances(t *testing.T, p *virtualPair) {
 	first := b.awaitImages(1, runFilter, "1")[0]
 	a.runAgain(sets)
 	a.runAgain(images)
-	second := b.awaitImages(1, runFilter, "2", "tag:"+consent, "true")[0]
+	second := b.awaitImages(1, runFilter, "2", "tag:"+consent, "true", "source-image-region", a.region)[0]
 	b.awaitSnapshots(10)
 	a.awaitImages(1)
 	a.awaitSnapshots(5, "tag:aws:aureole:file-systems-frozen", "false") // a simulated guest has no agent
