@@ -41,6 +41,8 @@ func readBody(ctx *fasthttp.RequestCtx, maxBody int) (body []byte, tooLarge bool
 		n, err := io.ReadFull(src, body[len(body):size])
 		body = body[:len(body)+n]
 		switch {
+		// ReadFull reports a short final read as ErrUnexpectedEOF. That is the normal end if the length is unknown
+		// (negative) or reached.
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF) && (length < 0 || len(body) == length):
 			return body, len(body) > maxBody, nil
 		case err != nil:

@@ -26,7 +26,8 @@ type Caller struct {
 	Secrets Redactor
 }
 
-// Redactor hides secrets that may be anywhere in a request. The Facts of a request's principal implement Redactor.
+// Redactor hides secrets that may be anywhere in a request. The ContextKeys of a request's principal implement
+// Redactor.
 type Redactor interface {
 	// Redact returns a text without the secrets.
 	Redact(text string) string

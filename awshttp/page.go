@@ -36,6 +36,7 @@ func NewPager[T any](scope, token string, limit int, invalid error) (*Pager[T], 
 // Add offers an item, and reports whether the page wants more. Positions must ascend.
 func (p *Pager[T]) Add(item T, position string) bool {
 	switch {
+	// Ignore items from earlier pages, duplicates, and everything after the page is full.
 	case position <= max(p.After, p.last) || p.Next != nil:
 	case len(p.Items) < p.limit:
 		p.Items, p.last = append(p.Items, item), position

@@ -35,6 +35,7 @@ func WithReadiness(next fiber.Handler, namesBucket func(host string) bool, ready
 	return func(c *fiber.Ctx) error {
 		fctx := c.Context()
 		h := &fctx.Request.Header
+		// A probe is a GET or HEAD of a health path, without a body, on a host that names no bucket.
 		if string(h.RequestURI()) != ReadinessPath && !isMinIOHealthCheck(h) || !fctx.IsGet() && !fctx.IsHead() ||
 			h.ContentLength() > 0 || h.ContentLength() == chunked || namesBucket(string(fctx.Host())) {
 			return next(c)

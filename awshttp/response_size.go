@@ -24,6 +24,7 @@ func escapedSize(v reflect.Value) (size int) {
 	case reflect.String:
 		for _, c := range []byte(v.String()) {
 			if c < ' ' || c == '"' || c == '&' || c == '\'' || c == '<' || c == '>' || c == '\\' {
+				// An escape such as \u003c adds five bytes.
 				size += len("u003c")
 			}
 		}

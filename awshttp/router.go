@@ -100,6 +100,7 @@ func (r *Router) Handle(c *fiber.Ctx) error {
 	fctx := c.Context()
 	s, byForm := r.find(fctx)
 	switch {
+	// On failure, caughtUp has already written the response.
 	case !r.caughtUp(fctx, s):
 	case s == nil || r.s3.Website(string(fctx.Host())):
 		r.routeGuest(fctx, nil) // after a refusal, S3 denies access
@@ -137,6 +138,7 @@ func (r *Router) caughtUp(fctx *fasthttp.RequestCtx, s Service) bool {
 
 // Expect returns the status for the headers of a request that waits for "100 Continue".
 func (r *Router) Expect(fctx *fasthttp.RequestCtx) int {
+	// Only S3 decides from the headers. Handle reports a failure to catch up.
 	if s, _ := r.find(fctx); s != nil || r.catchUp(context.Background()) != nil {
 		return fasthttp.StatusContinue
 	}
@@ -198,6 +200,7 @@ func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 // service.
 func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 	name := scope(fctx)
+	// Version 3 signatures name no service, and only Route 53 accepts them.
 	if name == "" && queryauth.IsV3(fctx) {
 		name = "route53"
 	}

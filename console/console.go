@@ -65,6 +65,7 @@ func (c *Console) Handle(ctx *fiber.Ctx) error {
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	// The body is never read, so the connection cannot be reused.
 	if n := fctx.Request.Header.ContentLength(); n > 0 || n == chunked {
 		httpd.WillClose(fctx)
 	}

@@ -57,6 +57,7 @@ func (c *Console) Allow(next fiber.Handler) fiber.Handler {
 			return next(ctx)
 		}
 		var err error
+		// Respond to a CORS preflight here, unless it has a body that would stay unread.
 		if method := in.Peek("Access-Control-Request-Method"); fctx.IsOptions() && len(method) > 0 &&
 			in.ContentLength() <= 0 && in.ContentLength() != chunked {
 			fctx.SetStatusCode(fasthttp.StatusNoContent)

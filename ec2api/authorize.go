@@ -41,6 +41,7 @@ func (s *Server) copiedTags(ctx context.Context, c *Call, copies bool, resourceT
 func (s *Server) decide(ctx context.Context, c *Call, requested map[string][]tags.Tag) error {
 	caller := s.caller(c)
 	// For the operator's account, see authorizePublishing.
+	// An unrestricted caller needs no per-resource checks.
 	if c.Who.Unrestricted() && !((c.Origin.Guest || c.Origin.Exposed) && s.inOperatorAccount(c)) {
 		return s.cfg.Policy.Authorize(ctx, caller, c.Action)
 	}
@@ -99,7 +100,7 @@ func (s *Server) authorizeAlso(ctx context.Context, c *Call, action, resourceTyp
 	return s.encodeDenial(c, s.cfg.Policy.Authorize(ctx, s.caller(c), action, resources...))
 }
 
-// found reports whether err is nil. It records a metadata store failure in c.unread, which fails the call: otherwise a
+// found reports whether err is nil. It records a metadata store failure in c.readErr, which fails the call: otherwise a
 // Deny might not match, and the action might then read the resource after all.
 func (c *Call) found(err error) bool {
 	if _, refusal := errors.AsType[*queryerr.Error](err); !refusal {
@@ -145,6 +146,7 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2
 	var out []ec2policy.Resource
 	seen := map[[2]string]bool{}
 	add := func(kind, id string) {
+		// This action takes two kinds of task. anyType derives the type from the ID.
 		if c.Action == "CancelImportTask" && ids.Check(ids.ImportSnapshotTask, id) == nil {
 			kind = anyType
 		}
@@ -178,6 +180,7 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2
 	if err := s.impliedResources(ctx, c, add); err != nil {
 		return nil, err
 	}
+	// The related resources that follow need no Allow, but an explicit Deny applies to them.
 	required := len(out)
 	s.relatedResources(ctx, c, add)
 	for i := required; i < len(out); i++ {

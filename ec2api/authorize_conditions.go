@@ -107,6 +107,7 @@ func (s *Server) resolve(ctx context.Context, c *Call, kind, id string) (string,
 
 // addRequestKeys adds to a described resource the condition keys that come from the request.
 func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resource) error {
+	// A resource that the call creates has no ID yet, and is authorized under the wildcard Any.
 	k, account, created := r.Keys, c.Account(), r.ID == ec2policy.Any
 	switch r.Type {
 	case "instance":
@@ -114,6 +115,7 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 			k.Set("instancemarkettype",
 				cmp.Or(c.first("TargetCapacitySpecification.DefaultTargetCapacityType"), onDemand))
 		}
+		// Only an existing instance has this key.
 		if k["ec2:instanceid"] != nil {
 			ref := ec2policy.ProfileRef{
 				Name: c.first("IamInstanceProfile.Name"), ARN: c.first("IamInstanceProfile.Arn"),
@@ -142,6 +144,7 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 			k.Set("instancecount", strconv.Itoa(n))
 		}
 	case "placement-group":
+		// An existing group already has this key. For a new one, it comes from the request.
 		if k["ec2:placementgroupstrategy"] == nil {
 			k.Set("placementgroupstrategy", c.Input().Values("Strategy")...)
 		}

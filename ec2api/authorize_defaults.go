@@ -27,6 +27,7 @@ func (s *Server) impliedResources(ctx context.Context, c *Call, add func(kind, i
 		if c.first("InstanceId") != "" || c.first("VolumeId") == "" {
 			return nil
 		}
+		// The request names no instance, so authorize all instances that the volume is attached to.
 		v, err := s.cfg.Compute.Volume(ctx, c.Account(), c.first("VolumeId"))
 		if err != nil {
 			return ignoreNotFound(err)

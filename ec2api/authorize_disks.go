@@ -32,6 +32,7 @@ func (s *Server) addSnapshotRequestKeys(c *Call, r ec2policy.Resource) {
 	set("snapshotlockduration", c.Input().Get("LockDuration"))
 	set("snapshotcooloffperiod", c.Input().Get("CoolOffPeriod"))
 	for _, verb := range []string{"Add", "Remove"} {
+		// Sharing has two syntaxes: CreateVolumePermission, and the older OperationType with flat lists.
 		for key, old := range map[string]string{"UserId": "UserId.*", "Group": "UserGroup.*"} {
 			values := c.Input().Values("CreateVolumePermission." + verb + ".*." + key)
 			if strings.EqualFold(c.Input().Get("OperationType"), verb) {
@@ -52,6 +53,7 @@ func (s *Server) addSnapshotSourceKeys(ctx context.Context, c *Call, r ec2policy
 			r.Keys.Set("snapshotcooloffperiod", strconv.Itoa(p.Lock.CoolOff))
 		}
 	}
+	// Only a new snapshot has the wildcard ID. readErr holds any metadata store failure that c.found has seen.
 	if r.ID != ec2policy.Any {
 		return c.readErr
 	}

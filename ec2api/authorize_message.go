@@ -75,6 +75,7 @@ func (s *Server) encodedVerdict(c *Call, action, arn string, facts map[string][]
 		v.Context.Conditions.Items = append(v.Context.Conditions.Items, verdictKey{key, valuesOf(facts[key])})
 	}
 	for _, d := range denial.Statements {
+		// List only the Deny statements that matched.
 		if d.Effect != policy.Deny || d.Failed != "" {
 			continue
 		}

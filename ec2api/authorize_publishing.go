@@ -31,12 +31,14 @@ func (s *Server) authorizePublishing(ctx context.Context, c *Call, r ec2policy.R
 		"DeregisterImage", "RestoreImageFromRecycleBin":
 		affected = slices.Concat(affected, r.Tags)
 	}
+	// An image is published by a tag whose key is the name of the public parameter.
 	if !slices.ContainsFunc(affected, image.IsParameter) {
 		return nil
 	}
 	if c.Origin.Guest {
 		return queryerr.New(queryerr.UnauthorizedOperation, "A VPC endpoint does not serve %s.", publishImage)
 	}
+	// Exposed means that the request crossed an untrusted network without TLS.
 	if c.Origin.Exposed {
 		return queryerr.New(queryerr.UnauthorizedOperation, "%s %s", publishImage, httpd.NeedsTLS)
 	}

@@ -71,6 +71,7 @@ func encodeBundleTask(t *records.Export) *model.BundleTask {
 		StartTime: new(records.Time(t.Created)), UpdateTime: new(records.Time(max(t.Created, t.Updated))),
 		Storage: &model.Storage{S3: &model.S3Storage{Bucket: &t.Bucket, Prefix: &t.Prefix}},
 	}
+	// Exports share the status values of imports. ImportDeleted means failed or canceled.
 	switch t.Status {
 	case records.ImportCompleted:
 		out.State = new("complete")

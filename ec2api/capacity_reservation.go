@@ -57,6 +57,7 @@ func reservationChange(count *int, criteria, endType *string, end *time.Time) (c
 		return change, queryerr.Combination("The EndDateType limited needs an EndDate, and unlimited allows none.")
 	}
 	if opt.Value(endType) == "unlimited" {
+		// The zero time removes the end date, whereas nil would keep it.
 		change.End = new(time.Time)
 	}
 	if criteria != nil {

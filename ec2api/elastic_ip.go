@@ -175,6 +175,7 @@ func (s *Server) disassociateAddress(
 			return nil, err
 		}
 		for _, e := range c.nets.ElasticIPs() {
+			// Only Eucalyptus clients may disassociate by public address, as in EC2-Classic.
 			if e.Allocation == id && e.Association != "" && c.expectsClassic() {
 				return done(s.network.DisassociateAddress(ctx, c.Account(), e.Association))
 			}

@@ -133,6 +133,7 @@ var absentCodes = map[string]string{
 // exist; the action then has nothing to list for them. No other resources exist.
 func (s *Server) checkNamed(ctx context.Context, c *Call, param, id string) error {
 	param = strings.TrimSuffix(param, "s")
+	// An entry of the form "Action Parameter" overrides the one for the parameter alone.
 	code := cmp.Or(absentCodes[c.Action+" "+param], absentCodes[param])
 	kind := cmp.Or(namedKinds[c.Action+" "+param], namedKinds[param])
 	switch {
@@ -140,11 +141,13 @@ func (s *Server) checkNamed(ctx context.Context, c *Call, param, id string) erro
 		if err := ids.Require(kind, id); err != nil {
 			return err
 		}
+		// The tag service can test the existence of any taggable resource.
 		err := s.cfg.Tags.Check(ctx, c.Account(), id)
 		if errs.ReasonOf(err) == tags.InvalidID { // the server has no resources of this kind
 			return ids.NotFound(kind, id)
 		}
 		return err
+	// Parameters that name no specific kind of resource need no check.
 	case code == "" && (!strings.HasSuffix(param, "Id") || param == "AvailabilityZoneId" || param == "ResourceId"):
 		return nil
 	}

@@ -39,6 +39,7 @@ func (s *Server) translate(ctx context.Context, c *Call) (err error) {
 			value = aliases.Resolve(value)
 		case value == "verbose" && strings.HasPrefix(c.Action, "Describe") &&
 			(idList.MatchString(name) || euca2ools && nameList.MatchString(name)):
+			// Eucalyptus passes the option "verbose" in place of an ID. An empty name removes the parameter.
 			name, c.verbose = "", true
 		case euca2ools && c.Action == "DescribeInstances" && strings.HasSuffix(name, ".Name"): // a filter parameter
 			if strings.HasPrefix(value, "group-") {

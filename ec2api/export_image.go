@@ -29,6 +29,7 @@ func (s *Server) exportImage(
 	if err := cmp.Or(ids.Require(ids.Image, t.Image), err); err != nil {
 		return nil, err
 	}
+	// The export writes to S3 as the named role, by default vmimport.
 	who, err := s.importer(ctx, c, in.RoleName)
 	if err != nil {
 		return nil, err
@@ -57,6 +58,7 @@ func encodeExport(t *records.Export, tagged tags.Set) model.ExportImageTask {
 		S3ExportLocation: &model.ExportTaskS3Location{S3Bucket: new(t.Bucket), S3Prefix: opt.NonZero(t.Prefix)},
 		Tags:             encodeTags(tagged),
 	}
+	// Exports share the status values of imports.
 	if t.Status == records.ImportActive {
 		out.Progress, out.StatusMessage = new(strconv.Itoa(t.Progress)), new("converting")
 	}
@@ -115,6 +117,7 @@ func (s *Server) createStoreImageTask(
 	for _, tag := range valid {
 		t.ObjectTags = append(t.ObjectTags, records.Tag(tag))
 	}
+	// Unlike ExportImage, this needs an Allow for reading the snapshots' blocks.
 	if err := s.cfg.Policy.AuthorizeBlocks(ctx, s.caller(c), t.Image, false); err != nil {
 		return nil, s.encodeDenial(c, err)
 	}

@@ -101,6 +101,8 @@ func (s *Server) describeFastLaunchImages(
 ) (*model.DescribeFastLaunchImagesResult, error) {
 	show := func(img *records.Image, _ tags.Set) (fastLaunch, bool) {
 		if img.FastLaunch == nil {
+			// Without a State, the item is hidden below. Naming such an image then gives an empty list instead of an
+			// error.
 			return fastLaunch{ImageId: &img.ID}, !img.Recycled && img.Deregistered == 0
 		}
 		return *encodeFastLaunch(img), true

@@ -58,6 +58,7 @@ func (s *Server) setFastRestores(
 			switch {
 			case err == nil:
 				all = append(all, s.encodeFastRestore(f))
+			// An error without an EC2 code, or the outcome of a dry run, applies to the whole request.
 			case errs.ReasonOf(err) == "" || opt.Value(in.DryRun):
 				return nil, err
 			default:

@@ -91,6 +91,7 @@ func decodeFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
 			return spec, err
 		}
 	}
+	// All tags but the fleet's own are passed on to each launch.
 	for i, tagged := range p.Take("TagSpecification").Items() {
 		if tagged["ResourceType"] != "fleet" {
 			spec.Common.Put("TagSpecification."+strconv.Itoa(i+1), tagged)
@@ -104,6 +105,7 @@ func decodeFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
 	case isInstant && (spec.ReplaceUnhealthy || spec.TerminateOnExpiry || in.ValidFrom != nil || in.ValidUntil != nil):
 		return spec, queryerr.Combination("A fleet of the type instant cannot have ValidFrom, ValidUntil, " +
 			"TerminateInstancesWithExpiration or ReplaceUnhealthyInstances.")
+	// So far, only Minimum and SingleLaunch have been set in the targets.
 	case !isInstant && cmp.Or(spec.OnDemand, spec.Spot) != launch.Target{}:
 		return spec, queryerr.Combination("MinTargetCapacity and SingleInstanceType need a fleet of the type instant.")
 	}

@@ -44,6 +44,7 @@ func (s *Server) persistentFleet(ctx context.Context, c *Call, kind ids.Kind, id
 		return nil, err
 	}
 	f, err := s.cfg.Fleets.Get(ctx, c.Account(), id)
+	// Tags.Check finds fleets of every type, so this one must be an instant fleet.
 	if errs.KindOf(err) == errs.NotFound && s.cfg.Tags.Check(ctx, c.Account(), id) == nil {
 		err = queryerr.Unsupported("%s does not support fleets of the type instant. Use DescribeFleets.", c.Action)
 	}
@@ -75,6 +76,7 @@ func fleetSource[T any](
 func findEach[T any](get func(id string) (T, error)) func([]string, func(T) bool) error {
 	return func(list []string, yield func(T) bool) error {
 		for _, id := range list {
+			// Skip unknown IDs. Stop at any other error, or when yield returns false.
 			if item, err := get(id); errs.KindOf(err) != errs.NotFound && (err != nil || !yield(item)) {
 				return err
 			}
@@ -87,12 +89,14 @@ func findEach[T any](get func(id string) (T, error)) func([]string, func(T) bool
 // EC2 Fleets or "cancelled" for Spot Fleets.
 func fleetStatus(f *fleet.Fleet, ended string) (state, activity *string) {
 	state, activity = new("active"), new("fulfilled")
+	// End is empty while the fleet is active.
 	if f.End != "" {
 		*state = endedState(ended, len(f.Members) > 0, f.Terminating)
 	}
 	switch {
 	case f.End == "" && f.Problem != nil:
 		*activity = "error"
+	// The argument selects On-Demand (false) or Spot (true) capacity.
 	case f.End == "" && (f.Missing(false) > 0 || f.Missing(true) > 0):
 		*activity = "pending_fulfillment"
 	case slices.ContainsFunc(f.Members, func(m fleet.Member) bool { return m.Leaving }):
@@ -112,6 +116,7 @@ func endedState(ended string, hasInstances, terminating bool) string {
 }
 
 func encodePersistentFleet(f *fleet.Fleet) (out model.FleetData, _ error) {
+	// Description holds the parameters of the original request. Lay them over EC2's defaults.
 	in, err := decodeParams[model.CreateFleetRequest](launch.Parameters{
 		"Type": maintain, "ExcessCapacityTerminationPolicy": "termination", "ReplaceUnhealthyInstances": "false",
 		"TerminateInstancesWithExpiration": "false", "TargetCapacitySpecification.DefaultTargetCapacityType": onDemand,
@@ -159,6 +164,7 @@ func (s *Server) modifyPersistentFleet(
 		return err
 	}
 	change := c.params()
+	// The Modify actions name this list in the singular, and the stored request in the plural.
 	change.Put("LaunchTemplateConfigs", change.Take("LaunchTemplateConfig"))
 	return s.encodeDenial(c, s.cfg.Fleets.Modify(ctx, s.caller(c), id, func(old fleet.Spec) (fleet.Spec, error) {
 		return decode(old.Description.Override(change))
@@ -228,6 +234,7 @@ func (s *Server) fleetHistory(
 	if err != nil {
 		return nil, nil, err
 	}
+	// Zero padding makes the events sort by number.
 	l := listing[fleet.Event]{id: func(e *fleet.Event) string { return fmt.Sprintf("%012d", e.Number) }}
 	for _, e := range f.History {
 		if kind == ids.Fleet {

@@ -38,6 +38,7 @@ func (s *Server) storeFleet(
 		f.Instances = append(f.Instances, launched.InstanceIds...)
 	}
 	var shown model.FleetData
+	// Build the description from the like-named fields of the request and the response.
 	if err := errors.Join(copyMembers(&shown, in), copyMembers(&shown, out)); err != nil {
 		return err
 	}
@@ -57,6 +58,7 @@ func (s *Server) fleet(ctx context.Context, c *Call, id string) (out model.Fleet
 	if err := ids.Require(ids.Fleet, id); err != nil {
 		return out, nil, err
 	}
+	// Get finds only persistent fleets. Instant fleets are stored separately.
 	if lasting, err := s.cfg.Fleets.Get(ctx, c.Account(), id); err == nil {
 		for _, m := range lasting.Members {
 			alive = append(alive, m.ID)

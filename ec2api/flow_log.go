@@ -30,6 +30,7 @@ func encodeFlowLog(l *network.FlowLog, t tags.Set) model.FlowLog {
 			FileFormat: new("plain-text"), HiveCompatiblePartitions: &c.Hive, PerHourPartition: &c.Hourly,
 		},
 	}
+	// Group is the log group, and is empty for delivery to S3.
 	if c.Group != "" {
 		out.LogDestinationType, out.DestinationOptions = new(model.LogDestinationTypeCloudWatchLogs), nil
 		out.LogGroupName, out.DeliverLogsPermissionArn = &c.Group, &c.Role

@@ -43,6 +43,7 @@ func encodeImage(img *records.Image, tagged tags.Set) imageView {
 		VirtualizationType: new("hvm"), BootMode: opt.NonZero(img.BootMode), ImdsSupport: opt.NonZero(img.IMDS),
 		DeregistrationProtection: new(img.ProtectionState(time.Now())),
 	}
+	// The other images are kernels and RAM disks.
 	if img.IsMachine() {
 		out.KernelId, out.RamdiskId = opt.NonZero(img.Source.KernelID()), opt.NonZero(img.Source.RAMDiskID())
 	} else {
@@ -98,7 +99,8 @@ var imageFilters = filter.Set[imageView]{
 		"image-type":                                 imageField("ImageType"),
 		"root-device-type":                           imageField("RootDeviceType"),
 		"virtualization-type":                        constant[imageView]("hvm"),
-		"kernel-id":                                  imageField("KernelId"), "platform": nil, "product-code": nil,
+		// A filter with a nil function is accepted, and matches no image.
+		"kernel-id": imageField("KernelId"), "platform": nil, "product-code": nil,
 		"product-code.type": nil, "ramdisk-id": imageField("RamdiskId"), "source-image-id": imageField("SourceImageId"),
 		"source-instance-id": imageField("SourceInstanceId"), "source-image-region": imageField("SourceImageRegion"),
 		"public-ssm-parameter-name": nil, "owner-organization-path": nil,
@@ -284,6 +286,7 @@ func (s *Server) describeImages(
 	}
 	show := func(img *records.Image, tagged tags.Set) (imageView, bool) { return encodeImage(img, tagged), true }
 	images := recordSource(ctx, c, in.Owners, s.cfg.Images.Each, show)
+	// These indexes let some filters avoid scanning all images.
 	images.candidates, images.selective = byID("image-id"), s.selective(ctx, c, ids.Image)
 	page, next, err := listing[imageView]{
 		source: images,
@@ -297,6 +300,7 @@ func (s *Server) describeImages(
 			}
 			deprecated := i.core.Deprecated != 0 && records.Time(i.core.Deprecated).Before(c.Time) &&
 				i.core.Account != c.Account()
+			// Deprecated and disabled images are still shown if the request names them.
 			return len(in.ImageIds) == 0 &&
 				(deprecated && !opt.Value(in.IncludeDeprecated) ||
 					i.core.State == records.ImageDisabled && !opt.Value(in.IncludeDisabled))

@@ -55,6 +55,7 @@ func (s *Server) importImage(
 	if task.Tags, err = tagsFor(in.TagSpecifications, "import-image-task"); err != nil {
 		return nil, err
 	}
+	// The import reads from S3 as the named role, by default vmimport.
 	who, err := s.importer(ctx, c, in.RoleName)
 	if err != nil {
 		return nil, err

@@ -28,6 +28,7 @@ func (s *Server) importSnapshot(
 	task := image.ImportInput{
 		Token: c.Token(), Description: opt.Value(in.Description), Location: location, Tags: tagged,
 	}
+	// The import reads from S3 as the named role, by default vmimport.
 	who, err := s.importer(ctx, c, in.RoleName)
 	if err != nil {
 		return nil, err

@@ -132,6 +132,7 @@ func (c *Call) addNetwork(shown *instanceView) {
 	for n, e := range shown.interfaces() {
 		eni := c.encodeInstanceInterface(e, i.State)
 		out.NetworkInterfaces = append(out.NetworkInterfaces, eni)
+		// Only the primary interface supplies the instance's own addresses and groups.
 		if n > 0 {
 			continue
 		}
@@ -192,6 +193,7 @@ func (c *Call) encodeInstanceInterface(e *network.Interface, state records.State
 		}
 		if a.Public.IsValid() {
 			owner := e.Account
+			// A public address that is not an Elastic IP has the owner "amazon".
 			if a.Allocation == "" {
 				owner = automatic
 			}
@@ -376,6 +378,7 @@ func (s *Server) instanceSource(ctx context.Context, c *Call) *source[instanceVi
 		find: func(ids []string, yield func(instanceView) bool) error {
 			return s.cfg.Compute.EachOf(ctx, c.Account(), ids, show(yield))
 		},
+		// selective and candidates are indexes that let some filters avoid scanning all instances.
 		selective: s.selective(ctx, c, ids.Instance),
 		candidates: map[string]func(string) []string{
 			"instance-id": one, "instance.group-id": ofGroup, "network-interface.group-id": ofGroup,

@@ -59,6 +59,7 @@ func (s *Server) describeInstanceAttribute(
 		out.ProductCodes = []model.ProductCode{}
 	case "sourceDestCheck":
 		out.SourceDestCheck = yes(true)
+		// The attribute is that of the primary interface, which comes first.
 		for _, e := range c.nets.AttachedTo(id) {
 			out.SourceDestCheck = yes(e.SourceDestCheck)
 			break
@@ -269,6 +270,7 @@ func (s *Server) describeInstanceCreditSpecifications(
 	items := []model.InstanceCreditSpecification{}
 	for _, i := range shown {
 		switch {
+		// Only burstable instances have a credit option.
 		case i.CPUCredits == "" || i.State == records.Terminated:
 		case len(in.InstanceIds) > 0 || i.CPUCredits == "unlimited":
 			items = append(items,

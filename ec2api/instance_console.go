@@ -36,6 +36,7 @@ func (s *Server) getConsoleScreenshot(
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
+	// Waking the display affects the guest, so a dry run must not do it.
 	picture, err := s.cfg.Compute.Screenshot(ctx, c.Account(), id, opt.Value(in.WakeUp) && !opt.Value(in.DryRun))
 	return &model.GetConsoleScreenshotResult{
 		InstanceId: &id, ImageData: new(base64.StdEncoding.EncodeToString(picture)),

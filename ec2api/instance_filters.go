@@ -14,10 +14,12 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// instanceFilters are the filters of DescribeInstances.
+// instanceFilters are the filters of DescribeInstances. In an instanceView, core is the stored record and form returns
+// its API representation.
 var instanceFilters = filter.Set[instanceView]{
 	Tags: (*instanceView).tags,
 	Fields: mergeFields(map[string]func(*instanceView) []string{
+		// A nil function accepts the filter name but matches nothing.
 		"affinity": nil,
 		"capacity-reservation-specification.capacity-reservation-target.capacity-reservation-resource-group-arn": nil,
 		"host-id":                             nil,
@@ -191,6 +193,7 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 		"operator.managed", "operator.principal", "outpost-arn", "tag-key", "tag-value"} {
 		f["network-interface."+name] = nil
 	}
+	// eni registers a filter that collects values from every interface, given its record and its API representation.
 	eni := func(name string, values func(e *network.Interface, shown *model.InstanceNetworkInterface) []string) {
 		f["network-interface."+name] = func(i *instanceView) (all []string) {
 			enis := i.form().NetworkInterfaces
@@ -208,6 +211,8 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 	}
 	f["ipv6-address"] = f["network-interface.ipv6-addresses.ipv6-address"]
 	f["network-interface.ipv6-address"] = f["ipv6-address"]
+	// address registers a filter over all addresses. An association filter also gets a variant for the primary address
+	// alone.
 	address := func(name string, value func(e *network.Interface, n int) string) {
 		eni("addresses."+name, func(e *network.Interface, _ *model.InstanceNetworkInterface) (all []string) {
 			for n := range e.Addresses {
@@ -232,6 +237,7 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 		return e.Addresses[n].Association
 	})
 	address("association.ip-owner-id", func(e *network.Interface, n int) string {
+		// Without an Elastic IP allocation, any public address was auto-assigned.
 		if e.Addresses[n].Allocation == "" {
 			return public(e.Addresses[n].Public, "amazon")
 		}
@@ -388,6 +394,7 @@ func (i *instanceView) groupIDs() (all []string) {
 	return all
 }
 
+// groupValues returns the names of security groups if names is set, and otherwise their IDs.
 func groupValues(groups []model.GroupIdentifier, names bool) []string {
 	all := make([]string, 0, len(groups))
 	for i := range groups {

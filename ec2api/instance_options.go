@@ -61,6 +61,7 @@ func rebootMigration(i *records.Instance) string {
 func (s *Server) modifyInstanceCPUOptions(
 	ctx context.Context, c *Call, in *model.ModifyInstanceCpuOptionsRequest,
 ) (*model.ModifyInstanceCpuOptionsResult, error) {
+	// The two counts come together, and may be omitted only if NestedVirtualization is given.
 	if (in.CoreCount == nil) != (in.ThreadsPerCore == nil) || in.CoreCount == nil && in.NestedVirtualization == nil {
 		return nil, queryerr.New(queryerr.MissingParameter,
 			"When specifying CpuOptions you must specify both CoreCount and ThreadsPerCore.")
@@ -128,6 +129,7 @@ func (s *Server) modifyInstanceMetadataDefaults(
 		Enforced: opt.Value(in.HttpTokensEnforced),
 	}
 	switch {
+	// In change, 0 means unspecified, so an explicit 0 must be rejected here.
 	case in.HttpPutResponseHopLimit != nil && change.HopLimit == 0:
 		return nil, launch.CheckHopLimit(0)
 	case change.IsZero():

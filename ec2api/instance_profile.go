@@ -81,7 +81,8 @@ func (s *Server) associatedInstance(ctx context.Context, c *Call, association st
 	return *found[0].InstanceId, nil
 }
 
-// setProfile changes the profile of an instance, which is given by its id or by its current association.
+// setProfile changes the profile of an instance, which is given by its id or by its current association. A nil spec
+// removes the profile.
 func (s *Server) setProfile(
 	ctx context.Context, c *Call, id, association string, spec *model.IamInstanceProfileSpecification,
 ) (_ *model.IamInstanceProfileAssociation, err error) {
@@ -110,6 +111,7 @@ func (s *Server) setProfile(
 func (s *Server) associateIamInstanceProfile(
 	ctx context.Context, c *Call, in *model.AssociateIamInstanceProfileRequest,
 ) (*model.AssociateIamInstanceProfileResult, error) {
+	// Never pass a nil specification, which would mean disassociate.
 	a, err := s.setProfile(ctx, c, opt.Value(in.InstanceId), "", new(opt.Value(in.IamInstanceProfile)))
 	return &model.AssociateIamInstanceProfileResult{IamInstanceProfileAssociation: a}, err
 }
@@ -160,6 +162,7 @@ func (s *Server) importer(ctx context.Context, c *Call, roleName *string) (iam.P
 			Context: map[string][]string{"sts:externalid": {usual}},
 		})
 	}
+	// A failure to read IAM data is not the caller's mistake, and is returned unchanged.
 	if err != nil && !errors.Is(err, iam.ErrUnreadable) {
 		err = queryerr.New("InvalidParameter",
 			"The service role %s provided does not exist or does not have sufficient permissions", errs.Clip(name))

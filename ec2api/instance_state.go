@@ -117,6 +117,7 @@ func (s *Server) unmonitorInstances(
 	return &model.UnmonitorInstancesResult{InstanceMonitorings: list}, err
 }
 
+// statusView pairs an instance's API status with its stored record, for filtering.
 type statusView struct {
 	model.InstanceStatus
 	core *records.Instance
@@ -150,6 +151,7 @@ var statusFilters = filter.Set[statusView]{Fields: map[string]func(*statusView) 
 	"event.not-before": eventField(func(e *model.InstanceStatusEvent) string {
 		return e.NotBefore.Format("2006-01-02T15:04:05.000Z")
 	}),
+	// A nil function accepts the filter name but matches nothing.
 	"event.not-after": nil, "event.not-before-deadline": nil, "operator.principal": nil,
 	"application-status.status": nil, "performance-status.impaired-since": nil, "performance-status.remediation": nil,
 	"performance-status.status": nil,
@@ -171,6 +173,7 @@ var statusFilters = filter.Set[statusView]{Fields: map[string]func(*statusView) 
 func (s *Server) describeInstanceStatus(
 	ctx context.Context, c *Call, in *model.DescribeInstanceStatusRequest,
 ) (*model.DescribeInstanceStatusResult, error) {
+	// hosts caches host records. unread is the first error in reading one, and ends the listing.
 	hosts, unread := map[string]records.Host{}, error(nil)
 	status := func(yield func(statusView) bool) func(instanceView) bool {
 		return func(i instanceView) bool {
@@ -222,6 +225,7 @@ func encodeEvents(i *records.Instance, h *records.Host) []model.InstanceStatusEv
 	case !h.Draining || i.State != records.Running:
 		return nil
 	}
+	// Events are not stored. The hash keeps the ID stable across requests.
 	id := fmt.Sprintf("instance-event-0%.8x", sha256.Sum256(fmt.Append(nil, i.ID, at)))
 	return []model.InstanceStatusEvent{
 		{InstanceEventId: &id, Code: new(code), Description: new(text), NotBefore: new(records.Time(at))},

@@ -160,6 +160,7 @@ func (s *Server) getInstanceTypesFromRequirements(
 	l := listing[item]{id: func(t *item) string { return *t.InstanceType }}
 	for _, architecture := range slices.Compact(slices.Sorted(slices.Values(in.ArchitectureTypes))) {
 		for _, t := range s.cfg.Types.Matching(p.Requirements(), architecture) {
+			// Every type supports only HVM.
 			if !seen[t.Name] && slices.Contains(in.VirtualizationTypes, "hvm") {
 				seen[t.Name], l.items = true, append(l.items, item{InstanceType: &t.Name})
 			}

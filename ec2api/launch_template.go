@@ -74,6 +74,7 @@ func (s *Server) encodeTemplateVersion(
 ) (*model.LaunchTemplateVersion, error) {
 	if opt.Value(resolveAlias) {
 		v.Parameters = maps.Clone(v.Parameters)
+		// ReplaceImageAlias edits the map in place. Only a metadata store failure fails the request.
 		if err := s.cfg.Launch.ReplaceImageAlias(ctx, c.Who, v.Parameters); ec2policy.StoreFailure(err) != nil {
 			return nil, err // a parameter that does not exist is shown by its name
 		}
@@ -246,6 +247,7 @@ func (s *Server) describeLaunchTemplates(
 	ctx context.Context, c *Call, in *model.DescribeLaunchTemplatesRequest,
 ) (*model.DescribeLaunchTemplatesResult, error) {
 	walk := func(after string, yield func(model.LaunchTemplate) bool) error {
+		// Appending a zero byte gives the smallest ID greater than after.
 		return s.cfg.Templates.Each(ctx, c.Account(), after+"\x00", func(t launchtemplate.Template) bool {
 			return yield(*encodeTemplate(t))
 		})
@@ -253,6 +255,7 @@ func (s *Server) describeLaunchTemplates(
 	find := func(ids []string, yield func(model.LaunchTemplate) bool) error {
 		for _, id := range ids {
 			t, err := s.cfg.Templates.Find(ctx, launchtemplate.Ref{Account: c.Account(), ID: id})
+			// Skip missing templates. Stop on any other error, or when yield returns false.
 			if errs.KindOf(err) != errs.NotFound && (err != nil || !yield(*encodeTemplate(t))) {
 				return err
 			}
@@ -311,7 +314,7 @@ func (s *Server) describeLaunchTemplateVersions(
 	if n := opt.Value(in.MaxResults); n > maxVersionsRequested {
 		return nil, queryerr.High("maxResults", n, maxVersionsRequested)
 	}
-	// A template may have 48 MB of versions.
+	// Always paginate, because a template may have 48 MB of versions.
 	c.common.MaxResults = cmp.Or(c.common.MaxResults, new(maxVersionsRequested))
 	ref, err := describedTemplate(c, in.Versions)
 	if err != nil {
@@ -322,6 +325,7 @@ func (s *Server) describeLaunchTemplateVersions(
 		return nil, err
 	}
 	walk := func(after string, yield func(model.LaunchTemplateVersion) bool) error {
+		// after is a versionID. Without its numeric suffix, it is the template to resume from.
 		sel := launchtemplate.Versions{
 			Ref: ref, From: after[:max(0, len(after)-versionDigits)], Names: in.Versions,
 			Wanted: func(template string, n int64) bool {

@@ -45,7 +45,7 @@ type source[T any] struct {
 	// candidates maps the name of a filter to an index. For a value, the index returns the IDs of all items that can
 	// match, in any order. It may return others too, because the filters are applied to them afterwards.
 	candidates map[string]func(value string) []string
-	// selective, if set, is like candidates for the other filters, but may decline.
+	// selective, if set, is tried when no index in candidates applies. It returns false if it cannot narrow the search.
 	selective func(name string, values []string) (ids []string, ok bool)
 }
 
@@ -152,6 +152,7 @@ func (l pager[P]) stream(c *Call) (page []P, next *string, err error) {
 	examined := 0
 	take := func(item P) bool {
 		if l.hidden != nil && l.hidden(item) || !match.Match(item) {
+			// A size of 0 means that the request is not paginated.
 			if examined++; size > 0 && examined == maxExamined {
 				next = new(sealToken(c, l.id(item)))
 			}
@@ -245,6 +246,7 @@ func (l pager[P]) named() ([]P, error) {
 	case len(missing) == 0:
 		return found, nil
 	case l.absent != nil:
+		// absent may return nil, in which case the missing IDs are ignored.
 		return found, l.absent(missing[0])
 	}
 	return nil, ids.NotFound(l.kind, missing...)
@@ -295,8 +297,8 @@ func (l pager[P]) cut(c *Call, items []P) ([]P, *string, error) {
 	return items[:size], new(sealToken(c, l.id(items[size-1]))), nil
 }
 
-// A token consists of a checksum and the last ID of a page. The checksum covers the account, the action and the
-// filters, so that a token is only valid for the same request.
+// tokenSum is the length of a pagination token's checksum. A token consists of a checksum and the last ID of a page.
+// The checksum covers the account, the action and the filters, so that a token is only valid for the same request.
 const tokenSum = 12
 
 func requestSum(c *Call, id string) []byte {

@@ -21,6 +21,7 @@ func (c *Call) encodeNAT(g *network.NATGateway, t tags.Set) *model.NatGateway {
 	if g.Private {
 		out.ConnectivityType = new("private")
 	}
+	// While the gateway's interface exists, report its current addresses instead of the saved ones.
 	if nic := c.nets.Interface(g.Interface); nic != nil {
 		out.NatGatewayAddresses = encodeNATAddresses(nic.ID, nic.Addresses, "succeeded")
 	}

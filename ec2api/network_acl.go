@@ -33,6 +33,7 @@ func (c *Call) encodeACL(a *network.ACL, t tags.Set) *model.NetworkAcl {
 				out.Entries = append(out.Entries, encodeEntry(&a.Entries[i]))
 			}
 		}
+		// The final deny-all entries are not stored. The IPv6 one appears only if the VPC has IPv6.
 		out.Entries = append(out.Entries, model.NetworkAclEntry{
 			CidrBlock: new("0.0.0.0/0"), Egress: new(egress), Protocol: new("-1"), RuleAction: new("deny"),
 			RuleNumber: new(impliedEntry),

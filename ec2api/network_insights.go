@@ -34,6 +34,7 @@ func (s *Server) insights(c *Call) *insightsCodec {
 	return &insightsCodec{server: s, account: c.Account()}
 }
 
+// arn returns the ARN for a resource ID, or "" if the ID is of no known kind.
 func (x *insightsCodec) arn(id string) string {
 	kind, _ := ids.KindOf(id)
 	if kind == "" {
@@ -50,6 +51,7 @@ func (x *insightsCodec) id(text string) string {
 	return text
 }
 
+// refuse records an invalid parameter in x.err, unless an error is already recorded.
 func (x *insightsCodec) refuse(param, value string) {
 	x.err = cmp.Or[error](x.err, queryerr.New(queryerr.InvalidParameterValue,
 		"Value (%s) for parameter %s is invalid.", errs.Clip(value), param))
@@ -57,6 +59,7 @@ func (x *insightsCodec) refuse(param, value string) {
 
 func (x *insightsCodec) decodeARNs(param string, arns []string) (all []string) {
 	for k, arn := range arns {
+		// An unchanged value was not an ARN in this account.
 		if all = append(all, x.id(arn)); all[k] == arn || k >= maxFilterARNs {
 			x.refuse(param, arn)
 		}
@@ -91,6 +94,7 @@ func (s *Server) createNetworkInsightsPath(
 	ctx context.Context, c *Call, in *model.CreateNetworkInsightsPathRequest,
 ) (_ *model.CreateNetworkInsightsPathResult, err error) {
 	x := s.insights(c)
+	// Query is package reachability's name for a network insights path.
 	q := &reachability.Query{
 		Source: x.id(*in.Source), Destination: x.id(opt.Value(in.Destination)), Port: in.DestinationPort,
 		Protocol:      map[string]int{"tcp": network.TCP, "udp": network.UDP}[strings.ToLower(*in.Protocol)],
@@ -206,6 +210,7 @@ func (s *Server) describeNetworkInsightsAnalyses(
 		kind: ids.InsightsAnalysis, asked: in.NetworkInsightsAnalysisIds, filters: analysisFilters,
 		id: func(x *model.NetworkInsightsAnalysis) string { return *x.NetworkInsightsAnalysisId },
 		hidden: func(x *model.NetworkInsightsAnalysis) bool {
+			// Omit analyses of other paths, and those that started outside the requested time range.
 			return path != nil && *path != *x.NetworkInsightsPathId ||
 				x.StartDate.Before(opt.Value(in.AnalysisStartTime)) ||
 				in.AnalysisEndTime != nil && x.StartDate.After(*in.AnalysisEndTime)

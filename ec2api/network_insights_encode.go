@@ -65,6 +65,7 @@ func (x *insightsCodec) encodeAnalysis(a *reachability.Analysis) model.NetworkIn
 		out.Status, out.StatusMessage, out.NetworkPathFound = new("failed"), &a.Failure, nil
 	}
 	for _, p := range []*reachability.Path{&a.Forward, &a.Return} {
+		// Code explains why traffic in this direction was blocked.
 		if p.Code != "" {
 			out.Explanations = append(out.Explanations, x.encodeExplanation(p.Code, &p.Last))
 		}
@@ -96,11 +97,13 @@ func (x *insightsCodec) encodePath(p *reachability.Path) (all []model.PathCompon
 			Subnet: x.component(hop.Subnet), AclRule: encodeAnalysisEntry(hop.Entry),
 			SecurityGroupRule: encodeAnalysisRule(hop.Rule), RouteTableRoute: encodeAnalysisRoute(hop.Route)}
 		instance := model.PathComponent{Vpc: c.Vpc, Subnet: c.Subnet}
+		// A hop is an interface itself, a gateway (the second branch), or a check applied to an interface's traffic.
 		if hop.ID == hop.Interface {
 			c.AttachedTo, instance.Component = x.component(hop.Owner), x.component(idOfKind(hop.Owner, ids.Instance))
 		} else if hop.Interface == "" || hop.ID == hop.Owner {
 			c.OutboundHeader = encodeAnalysisHeader(&hop.Header)
 		}
+		// An instance comes before its interface at the source, and after it where the packet arrives.
 		switch {
 		case c.Component == nil:
 		case instance.Component != nil && k == 0:
@@ -134,6 +137,7 @@ func (x *insightsCodec) encodeExplanation(code string, at *reachability.Hop) mod
 		SecurityGroups: encodeEach(at.Groups, func(id string) model.AnalysisComponent { return *x.component(id) }),
 	}
 	if h := &at.Header; h.Dst.IsValid() {
+		// Address is the remote end: the source on ingress, the destination on egress.
 		e.Direction, e.Address = analysisDirection(at.Egress), textIfValid(h.Src)
 		e.Protocols, e.PortRanges = []string{*analysisProtocol(h.Protocol)}, encodePorts(h.DstPorts)
 		if at.Egress {

@@ -52,6 +52,7 @@ func (c *Call) encodeInterface(n *network.Interface, t tags.Set) model.NetworkIn
 	if n.Requester == network.EndpointRequester {
 		out.InterfaceType = new("vpc_endpoint")
 	}
+	// Load balancer and VPC endpoint interfaces have no stored attachment, so synthesize one.
 	if n.Balancer != "" || n.Requester == network.EndpointRequester {
 		out.Status, out.Attachment = new("in-use"), encodeAttachment(&network.Attachment{
 			ID: "ela-attach" + strings.TrimPrefix(n.ID, "eni"), InstanceAccount: n.Requester, DeviceIndex: 1,
@@ -216,6 +217,7 @@ func (s *Server) describeNetworkInterfaces(
 		return nil, err
 	}
 	filters := interfaceFilters
+	// This filter needs the server's zones, so add it to a copy of the shared map.
 	filters.Fields = maps.Clone(filters.Fields)
 	filters.Fields["availability-zone-id"] = func(n *model.NetworkInterface) []string {
 		return []string{s.network.ZoneID(opt.Value(n.AvailabilityZone))}

@@ -65,6 +65,7 @@ func (s *Server) assignIPv4Prefixes(
 	x.IPv4PrefixCount = opt.Value(in.Ipv4PrefixCount)
 	_, added, err := s.network.AssignExtra(ctx, c.Account(), *in.NetworkInterfaceId, x)
 	out := &model.AssignPrivateIpAddressesResult{NetworkInterfaceId: in.NetworkInterfaceId}
+	// Only IPv4 prefixes were added, so the IPv6 list is a placeholder.
 	encodePrefixes(added, &out.AssignedIpv4Prefixes, new([]model.Ipv6PrefixSpecification))
 	return out, err
 }

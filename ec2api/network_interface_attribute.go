@@ -52,6 +52,7 @@ func (s *Server) modifyNetworkInterfaceAttribute(
 	if err != nil {
 		return nil, err
 	}
+	// n counts the attributes that the request sets.
 	change, n := network.InterfaceChange{Tracking: tracking}, 0
 	if !tracking.IsZero() {
 		n++

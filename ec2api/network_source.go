@@ -11,11 +11,12 @@ import (
 // networkSource returns records that package network has in memory, sorted by ID, with their tags. R is the type of the
 // records, T their type in responses.
 type networkSource[R, T any] struct {
-	after func(id string, n int) []*R // records with greater IDs
+	after func(id string, n int) []*R // up to n records with greater IDs; all of them if n is 0
 	get   func(id string) *R          // nil if there is none
 	id    func(*R) string
 	show  func(*R, tags.Set) T
 
+	// candidates maps a filter name to an index that returns the IDs that can match a value.
 	candidates map[string]func(value string) []string
 }
 

@@ -252,7 +252,8 @@ const anyType = "any"
 // permission is a parsed entry of actionResources.
 type permission struct {
 	named []namedResource
-	made  []string
+	// made lists the resource types that the action creates.
+	made []string
 }
 
 type namedResource struct{ kind, param string }
@@ -270,6 +271,7 @@ func readPermissions() (map[string]*permission, error) {
 			kind, param, named := strings.Cut(word, "=")
 			kind, made := strings.CutPrefix(kind, "+")
 			switch {
+			// A word must have exactly one of the forms "type=Parameter" and "+type".
 			case !actions[action] || kind != anyType && !ids.IsType(kind) || named == made:
 				return nil, fmt.Errorf("ec2api: permissions: %s: %q", action, word)
 			case made:

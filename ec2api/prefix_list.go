@@ -17,6 +17,7 @@ import (
 func (s *Server) encodePrefixList(l *network.PrefixList, t tags.Set) *model.ManagedPrefixList {
 	out := &model.ManagedPrefixList{
 		PrefixListId: &l.ID, PrefixListName: &l.Name, OwnerId: &l.Account, State: &l.State, AddressFamily: new("IPv4"),
+		// The S3 prefix list's owner is "AWS", which is lowercase in ARNs.
 		PrefixListArn: new(s.cfg.Policy.ARN(strings.ToLower(l.Account), "prefix-list", l.ID)),
 		Tags:          encodeTagsNonNil(t),
 	}
@@ -132,6 +133,7 @@ var serviceListFilters = filter.Set[model.PrefixList]{
 func (s *Server) describePrefixLists(
 	_ context.Context, c *Call, in *model.DescribePrefixListsRequest,
 ) (*model.DescribePrefixListsResult, error) {
+	// A nil version selects the current one.
 	l, err := s.network.PrefixList(c.Account(), network.S3PrefixList, nil)
 	if err != nil {
 		return nil, err

@@ -36,6 +36,7 @@ func recordSource[R, T any](
 	return &source[T]{
 		walk: func(after string, yield func(T) bool) error { return read(records.Selection{After: after}, yield) },
 		find: func(ids []string, yield func(T) bool) error {
+			// IDs must not be nil, which would select all records.
 			return read(records.Selection{IDs: append([]string{}, ids...)}, yield)
 		},
 	}

@@ -77,6 +77,7 @@ func (s *Server) describeAvailabilityZones(
 	if zones, _, err = l.page(c); err != nil {
 		return nil, err
 	}
+	// The zone name "verbose" is a Eucalyptus extension that also lists capacity.
 	if c.verbose {
 		zones, err = s.withCapacity(ctx, c, zones)
 	}

@@ -23,7 +23,7 @@ type Call struct {
 
 	verbose  bool  // the request had Eucalyptus's word "verbose" among its ids
 	readErr  error // error from reading a resource's condition keys during authorization
-	fromPeer *bool // see Server.copiesFromPeer
+	fromPeer *bool // whether the call copies from the paired region; nil until Server.copiesFromPeer decides
 	peerErr  error // error from reading another account's record for the response
 }
 
@@ -50,6 +50,7 @@ func (s *Server) run(ctx context.Context, r *queryserver.Request) (result, error
 	}
 	c := &Call{Request: *r, srv: s}
 	account := c.Account()
+	// Limit the number of concurrent mutating calls.
 	if !strings.HasPrefix(r.Action, "Describe") && !strings.HasPrefix(r.Action, "Get") {
 		if !s.changes.Take(account, 1) {
 			return nil, queryerr.New(queryerr.RequestLimitExceeded, "Request limit exceeded.")

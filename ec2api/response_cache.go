@@ -60,9 +60,11 @@ func (k *responseCache) write(w *queryxml.Writer, i *instanceView) {
 	if same {
 		return
 	}
-	i.net, i.encoded = nil, nil // filters may have read an older version of the network
+	// Drop what the view has memoized: filters may have read an older version of the network.
+	i.net, i.encoded = nil, nil
 	begin := w.Len()
 	i.form().EncodeXML(w)
+	// Release the API struct that form memoized, since only the XML is needed now.
 	i.encoded = nil
 	k.add(from, w.Bytes()[begin:])
 }

@@ -82,8 +82,10 @@ func (s *Server) markStoppedTargets(ctx context.Context, c *Call, tables []model
 		if err := ignoreNotFound(err); err != nil {
 			return err
 		}
+		// An error here means that the instance no longer exists.
 		if err != nil || i.State == records.Stopped {
 			for _, state := range ofRoutes {
+				// This writes through to the route in tables.
 				*state = "blackhole"
 			}
 		}
@@ -109,6 +111,7 @@ var tableFilters = filter.Set[model.RouteTable]{
 
 // requestedRoute returns the route of CreateRoute, ReplaceRoute or DeleteRoute, whose parameters have the same names.
 func requestedRoute(c *Call) (spec network.RouteSpec, err error) {
+	// given counts the non-empty parameters that param has read: first targets, then destinations.
 	given := 0
 	param := func(name string) string {
 		value := c.first(name)

@@ -17,6 +17,7 @@ import (
 func (s *Server) runInstances(ctx context.Context, c *Call, _ *model.RunInstancesRequest) (*model.Reservation, error) {
 	res, err := s.cfg.Launch.Run(ctx, launch.Request{
 		Caller: s.caller(c), Parameters: c.params(), Token: c.Token(), Record: s.cfg.Fleets.RecordSpot,
+		// An in-process caller, such as CloudFormation, passes its aws: tags in the context.
 		SystemTags: tags.FromMap(preset.Of(ctx).Tags),
 	})
 	// A server without a hypervisor has no images, so a script that looks one up passes no valid id. Report the missing

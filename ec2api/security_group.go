@@ -26,6 +26,7 @@ func (c *Call) encodeGroup(g *network.Group, t tags.Set) model.SecurityGroup {
 		IpPermissions:    []model.IpPermission{}, IpPermissionsEgress: []model.IpPermission{},
 	}
 	type span struct{ protocol, from, to int }
+	// at holds the index in list of the permission for each protocol and port range.
 	at := map[span]int{}
 	for _, egress := range []bool{false, true} {
 		list := &out.IpPermissions
@@ -67,6 +68,7 @@ func hasPorts(protocol int) bool {
 	return protocol == network.TCP || protocol == network.UDP || protocol == network.ICMP || protocol == network.ICMPv6
 }
 
+// addPeer adds the source or destination of rule r, which belongs to group g, to p.
 func (c *Call) addPeer(p *model.IpPermission, g *network.Group, r *network.Rule) {
 	switch {
 	case r.Group != "":
@@ -213,6 +215,7 @@ func (p plainRule) specs(perms []model.IpPermission) ([]network.RuleSpec, error)
 		var out []network.RuleSpec
 		for protocol, to := range map[string]int{"tcp": 65535, "udp": 65535, "icmp": network.Any} {
 			out = append(out, network.RuleSpec{
+				// From is 0 for TCP and UDP, and -1 (any type) for ICMP.
 				Protocol: protocol, From: new(min(0, to)), To: new(to), GroupName: *p.group, Owner: opt.Value(p.owner),
 			})
 		}
@@ -294,6 +297,7 @@ func (s *Server) describeSecurityGroups(
 	case len(l.asked) == 0:
 		l.asked = slices.Sorted(maps.Keys(named))
 	default:
+		// Given both IDs and names, return only the groups that match both.
 		l.hidden = func(g *model.SecurityGroup) bool { return !named[opt.Value(g.GroupId)] }
 	}
 	page, next, err := l.page(c)

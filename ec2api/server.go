@@ -23,6 +23,7 @@ type Server struct {
 	changes *throttle.Pool[string] // the calls in progress that may commit, by account
 
 	permissions map[string]*permission
+	// anyInstance holds the response fields that are the same for all instances.
 	anyInstance *model.Instance
 }
 

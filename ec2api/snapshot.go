@@ -53,11 +53,13 @@ func (s *Server) describeSnapshots(
 		}
 	}
 	c.common.MaxResults = countOrNil(opt.Value(in.MaxResults)) // the EBS CSI driver sends 0 for no limit
+	// names reports whether asked includes one of accounts. An empty list matches everything.
 	names := func(asked []string, accounts ...string) bool {
 		return len(asked) == 0 || slices.ContainsFunc(asked, func(a string) bool {
 			return slices.Contains(accounts, a) || a == "self" && slices.Contains(accounts, c.Account())
 		})
 	}
+	// Non-matching snapshots are hidden rather than absent, so that requesting one by ID is not an error.
 	unwanted := map[string]bool{}
 	show := func(p *records.Snapshot, tagged tags.Set) (model.Snapshot, bool) {
 		users := append(p.Shared, p.Account)
@@ -152,6 +154,7 @@ func (s *Server) copySnapshot(
 		Tags: tagged,
 	}
 	remote, err := s.remoteSource(ctx, c, tagged)
+	// For a cross-region copy, first ask the source region to authorize it and describe the snapshot.
 	if remote != nil {
 		input.Offered, err = s.cfg.Snapshots.RequestOffer(ctx, remote, id, "")
 	}

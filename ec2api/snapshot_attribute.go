@@ -32,6 +32,7 @@ func (s *Server) describeSnapshotAttribute(
 	if p.Account != c.Account() {
 		return nil, queryerr.New("AuthFailure", "Not authorized for snapshot:%s", id)
 	}
+	// The only other attribute is productCodes, which is always empty.
 	if opt.Value(in.Attribute) != volumePermission {
 		return &model.DescribeSnapshotAttributeResult{SnapshotId: &id, ProductCodes: []model.ProductCode{}}, nil
 	}
@@ -62,6 +63,7 @@ func (s *Server) modifySnapshotAttribute(
 		}
 		return out
 	}
+	// Reuse the parser of ModifyImageAttribute by recasting the request as launch permissions.
 	var to image.Change
 	asked := opt.Value(in.CreateVolumePermission)
 	err := s.readSharing(&to, &model.ModifyImageAttributeRequest{
@@ -216,8 +218,10 @@ func (s *Server) describeSnapshotTierStatus(
 		}
 		last := "archival-completed"
 		switch {
+		// The snapshot has never been archived.
 		case p.Tier.Changed == 0:
 			return status, true
+		// A permanent restore clears the archive time.
 		case p.Tier.Archived == 0:
 			last = "permanent-restore-completed"
 		case p.Tier.Restored != 0:

@@ -27,6 +27,7 @@ func (s *Server) requestSpotInstances(
 			"The request must contain the parameter LaunchSpecification")
 	}
 	p := c.params()
+	// Take removes the tags from p, which is stored as the request's description.
 	p.Take("TagSpecification")
 	r := fleet.Request{
 		Caller: s.caller(c), Token: c.Token(), Kind: ids.SpotRequest, Count: *cmp.Or(in.InstanceCount, new(1)),
@@ -35,6 +36,7 @@ func (s *Server) requestSpotInstances(
 			ValidUntil: opt.Value(in.ValidUntil),
 		},
 	}
+	// Each of the Count Spot requests is stored as a fleet of one instance.
 	r.Spot.Capacity = 1
 	r.Templates = []launch.FleetTemplate{{Overrides: []launch.Parameters{maps.Clone(p).Take("LaunchSpecification")}}}
 	delete(p, "LaunchSpecification.UserData") // user data is never returned in descriptions
@@ -117,6 +119,7 @@ func (c *Call) encodeSpotRequest(f *fleet.Fleet) (model.SpotInstanceRequest, err
 	for _, name := range asked.SecurityGroups {
 		groups = append(groups, model.GroupIdentifier{GroupName: &name})
 	}
+	// SecurityGroups has different types in the two structs, so exclude it from the copy.
 	asked.SecurityGroups, out.LaunchSpecification = nil, new(model.LaunchSpecification)
 	err = copyMembers(out.LaunchSpecification, asked)
 	out.LaunchSpecification.SecurityGroups = groups
@@ -126,6 +129,7 @@ func (c *Call) encodeSpotRequest(f *fleet.Fleet) (model.SpotInstanceRequest, err
 // spotStatus returns the state and the status of a Spot request, whose latest instance is last. The codes are from the
 // EC2 User Guide, "Get the status of a Spot Instance request".
 func spotStatus(f *fleet.Fleet, last fleet.Member) (state, code, message string) {
+	// last is zero if there is no instance. f.End is empty until the request ends.
 	alive := last.ID != "" && !last.Leaving
 	switch {
 	case f.End == fleet.Closed && last.Failed:
@@ -134,6 +138,7 @@ func spotStatus(f *fleet.Fleet, last fleet.Member) (state, code, message string)
 		return "cancelled", "request-canceled-and-instance-running", "The request has ended, and its instance remains."
 	case f.End == fleet.Expired:
 		return "cancelled", "schedule-expired", "The request has expired."
+	// The request has ended, and launched an instance at some point.
 	case f.End != "" && slices.ContainsFunc(f.History, func(e fleet.Event) bool { return e.Instance != "" }):
 		return string(f.End), "instance-terminated-by-user", "The instance was terminated."
 	case f.End != "":

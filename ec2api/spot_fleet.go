@@ -42,6 +42,7 @@ func invalidSpotFleet(format string, args ...any) error {
 
 // decodeSpotFleet checks the parameters of a SpotFleetRequestConfig, and returns the fleet that they describe.
 func decodeSpotFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
+	// Take removes the tags from p, which is stored as the fleet's description.
 	p.Take("TagSpecification")
 	in, err := decodeParams[model.SpotFleetRequestConfigData](p)
 	if err != nil {
@@ -97,6 +98,7 @@ func decodeSpotFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
 }
 
 func encodeSpotFleet(f *fleet.Fleet) (out model.SpotFleetRequestConfig, _ error) {
+	// f.Description holds the parameters of the request. Fill in defaults for those that it omitted.
 	config, err := decodeParams[model.SpotFleetRequestConfigData](launch.Parameters{
 		"Type": maintain, "ExcessCapacityTerminationPolicy": "default", "ReplaceUnhealthyInstances": "false",
 		"TerminateInstancesWithExpiration": "false", "InstanceInterruptionBehavior": "terminate",
@@ -109,6 +111,7 @@ func encodeSpotFleet(f *fleet.Fleet) (out model.SpotFleetRequestConfig, _ error)
 		l := &config.LaunchSpecifications[n]
 		l.SpotPrice = cmp.Or(l.SpotPrice, new(""))
 	}
+	// The argument selects Spot (true) or On-Demand (false) capacity.
 	config.FulfilledCapacity = new(f.Fulfilled(false) + f.Fulfilled(true))
 	config.OnDemandFulfilledCapacity = new(f.Fulfilled(false))
 	out = model.SpotFleetRequestConfig{

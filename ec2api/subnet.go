@@ -126,6 +126,7 @@ func (s *Server) modifySubnetAttribute(
 	ctx context.Context, c *Call, in *model.ModifySubnetAttributeRequest,
 ) (*model.Done, error) {
 	var change network.SubnetChange
+	// n counts the attributes that the request sets.
 	n := 0
 	flag := func(v *model.AttributeBooleanValue) *bool {
 		if v == nil {

@@ -62,6 +62,7 @@ func handle[In input, Out result](name string, h func(context.Context, *Call, In
 			ctx = controlstore.WithDryRun(ctx)
 		}
 		out, err := h(ctx, c, in)
+		// Response encoders return no errors. They record a failed read of another account's record in peerErr.
 		if err := c.dryRun(cmp.Or(err, c.peerErr)); err != nil {
 			return nil, err
 		}

@@ -27,6 +27,7 @@ func (s *Server) createTags(ctx context.Context, c *Call, in *model.CreateTagsRe
 	for i := range in.Tags {
 		list[i] = tags.Tag{Key: opt.Value(in.Tags[i].Key), Value: opt.Value(in.Tags[i].Value)}
 	}
+	// One special tag controls volume mirroring. Check it first, and apply it once the tags are stored.
 	if err := s.cfg.Compute.ApplyMirrorTag(ctx, c.Account(), in.Resources, list, true); err != nil {
 		return nil, err
 	}
@@ -101,6 +102,7 @@ const tagSeparator = "\x00"
 func (s *Server) tagSource(ctx context.Context, c *Call) *source[model.TagDescription] {
 	only := resourcesIn(c.common.Filters)
 	return &source[model.TagDescription]{walk: func(after string, yield func(model.TagDescription) bool) error {
+		// Resume at the resource on which the previous page ended, since it may have more tags.
 		first, _, _ := strings.Cut(after, tagSeparator)
 		return s.withTags(ctx, c, func(tagged *tags.Cursor) error {
 			if only == nil {
@@ -131,6 +133,7 @@ func resourcesIn(filters []model.Filter) []string {
 	return nil
 }
 
+// describeSet yields a resource's tags whose pagination IDs follow after. It returns false if yield does.
 func describeSet(id string, set tags.Set, after string, yield func(model.TagDescription) bool) bool {
 	k, _ := ids.KindOf(id)
 	kind := k.Names().Type

@@ -122,6 +122,7 @@ func (s *Server) encodeVolumeStatus(v *records.Volume) model.VolumeStatusItem {
 			EventType: new("potential-data-inconsistency"), Description: &problem,
 		})
 	}
+	// Filling means that the volume is still loading data from its snapshot.
 	if v.Filling || v.Creating {
 		initialization = "initializing"
 		out.InitializationStatusDetails = &model.InitializationStatusDetails{
@@ -134,6 +135,7 @@ func (s *Server) encodeVolumeStatus(v *records.Volume) model.VolumeStatusItem {
 	out.VolumeStatus = &model.VolumeStatusInfo{Status: &status, Details: []model.VolumeStatusDetails{
 		{Name: new("io-enabled"), Status: &check}, {Name: new("initialization-state"), Status: &initialization},
 	}}
+	// Mirroring, an Aureole extension, replicates the volume to another host.
 	if v.Mirrored {
 		mirror := "in-sync"
 		switch {
@@ -273,6 +275,7 @@ func (s *Server) enableVolumeIO(ctx context.Context, c *Call, in *model.EnableVo
 }
 
 func encodeModification(v *records.Volume) model.VolumeModification {
+	// m holds the settings before the modification; v already has the target ones.
 	m := &v.Modification
 	out := model.VolumeModification{
 		VolumeId: new(v.ID), ModificationState: new("completed"), Progress: new(int64(100)),

@@ -32,6 +32,7 @@ func (c *Call) encodeEndpoint(e *network.Endpoint, t tags.Set) *model.VpcEndpoin
 		PrivateDnsEnabled: new(false), RequesterManaged: new(false), CreationTimestamp: &e.Created,
 		Tags: encodeTagsNonNil(t),
 	}
+	// Service is set for interface endpoints, and empty for S3 gateway endpoints.
 	if e.Service != "" {
 		out.VpcEndpointType, out.PrivateDnsEnabled = new("Interface"), new(!e.NoPrivateDNS)
 		out.DnsEntries = []model.DnsEntry{{DnsName: new(e.ID + network.EndpointDomain), HostedZoneId: new(hostedZone)}}
@@ -100,6 +101,7 @@ func (s *Server) createVpcEndpoint(
 	case service == "":
 		return nil, unknownService(*in.ServiceName)
 	case kind == "Gateway" && service == "s3":
+		// Package network represents the S3 gateway endpoint by an empty service name.
 		service = ""
 	case kind != "Interface":
 		return nil, queryerr.New("InvalidParameter", "Endpoint type (%s) does not match available service types.", kind)
@@ -210,6 +212,7 @@ func (s *Server) describeVpcEndpointServices(
 	for _, service := range network.EndpointServices() {
 		d := s3
 		d.ServiceName = new(s.network.EndpointServiceName(service))
+		// Services are not stored, so derive a stable ID from the name.
 		d.ServiceId = new(fmt.Sprintf("vpce-svc-01%015x", crc32.ChecksumIEEE([]byte(service))))
 		d.ServiceType = []model.ServiceTypeDetail{{ServiceType: new("Interface")}}
 		l.items = append(l.items, d)

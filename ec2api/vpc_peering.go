@@ -21,6 +21,7 @@ func (c *Call) encodePeering(p *network.Peering, t tags.Set) *model.VpcPeeringCo
 	side := func(account, vpc string, shown, dns bool) *model.VpcPeeringConnectionVpcInfo {
 		info := &model.VpcPeeringConnectionVpcInfo{OwnerId: &account, VpcId: &vpc, Region: &c.srv.cfg.Region}
 		v, err := c.srv.network.AnyVPC(vpc)
+		// An error recorded in peerErr fails the request after the handler returns.
 		c.peerErr = cmp.Or(c.peerErr, err)
 		if v == nil || !shown {
 			return info
@@ -154,6 +155,7 @@ func (c *Call) encodePeerGroup(g *network.Group, r *network.Rule) model.UserIdGr
 	out := model.UserIdGroupPair{
 		GroupId: &r.Group, UserId: new(cmp.Or(r.GroupAccount, g.Account)), Description: optional(r.Description),
 	}
+	// GroupVPC is set only if the referenced group is in another VPC.
 	if r.GroupVPC != "" {
 		out.VpcId, out.PeeringStatus = &r.GroupVPC, new(network.PeeringDeleted)
 		if p := c.nets.PeeringBetween(g.VPC, r.GroupVPC); p != nil {

@@ -191,6 +191,7 @@ var (
 func UUIDFor(prefix, name string) string {
 	sum := sha256.Sum256([]byte("machine uuid\x00" + name))
 	h := (prefix + hex.EncodeToString(sum[:]))[:32]
+	// The fixed digits 4 and a are the UUID's version and variant.
 	return h[:8] + "-" + h[8:12] + "-4" + h[13:16] + "-a" + h[17:20] + "-" + h[20:]
 }
 
@@ -284,6 +285,7 @@ func (d *Disk) Validate() error {
 	if !validSerial.MatchString(d.Serial) {
 		return fmt.Errorf("serial %q: 1 to %d letters, digits, dashes or underscores", d.Serial, MaxSerial)
 	}
+	// As an exception, a shareable raw disk may have a key.
 	if d.Format != QCOW2 && (d.Key != "" && !d.Shareable || len(d.Layers) > 0) {
 		return fmt.Errorf("format %q: only a qcow2 file has layers or a key", d.Format)
 	}

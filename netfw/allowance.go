@@ -53,6 +53,7 @@ func allowance(size int) int { return size / 4 }
 // each, and a new account can still connect.
 func share(size int, used map[string]int) int {
 	free, left := budget(size), len(used)
+	// Accounts below an equal share keep what they use. The others split the rest.
 	for _, n := range slices.Sorted(maps.Values(used)) {
 		if n*(left+1) >= free {
 			break
@@ -85,6 +86,7 @@ func (c *census) due(size, floor int) (bool, error) {
 		return false, nil
 	}
 	urgent := count >= budget(size) || waiting && c.lowest < c.count
+	// Growth by more than 1/64 of the table triggers a census at once.
 	if count-c.lowest <= size/64 && age < censusInterval && (!urgent || age < urgentInterval) {
 		return false, nil
 	}
@@ -101,6 +103,7 @@ type sharing struct {
 
 // ownerOf returns the owner that a connection is charged to, or an empty string. owner returns the owner of an address.
 func ownerOf(f link.Flow, owner func(netip.Addr) string) string {
+	// Assured means that conntrack has seen traffic in both directions.
 	if sender := owner(f.Src); sender != "" || !f.Assured {
 		return sender
 	}
@@ -118,6 +121,7 @@ func countByOwner(table *link.FlowTable, owner func(netip.Addr) string) (used ma
 			used[owner]++
 			total++
 		}
+		// false keeps the entry.
 		return false
 	})
 	return used, total, err
@@ -145,6 +149,7 @@ func (h *Host) take(c *census, table *link.FlowTable, size int, s sharing) error
 	if err := s.setFull(full); err != nil || total <= budget(size) || len(full) == 0 {
 		return err
 	}
+	// Scan deletes the entries for which the function returns true: here, each owner's excess.
 	return table.Scan(func(f link.Flow) bool {
 		owner := ownerOf(f, s.owner)
 		used[owner]--
@@ -188,12 +193,14 @@ func (h *Host) countAccounts(size int) error {
 	if due, err := c.due(size, budget(size)/2); !due {
 		return err
 	}
+	// A nil namespace is the host's own.
 	table, err := link.OpenFlows(nil)
 	if err != nil {
 		return err
 	}
 	defer table.Close()
 	h.allocate.Lock()
+	// holders maps each public address to its network and account.
 	holders := maps.Clone(h.holders)
 	h.allocate.Unlock()
 	return h.take(c, table, size, sharing{

@@ -35,6 +35,7 @@ func (n *network) lease(index int) (dhcp.Lease, bool) {
 	l := dhcp.Lease{MAC: i.MAC, Addr: i.Addresses[0].IP, Subnet: s.CIDR, Router: gateway(s.CIDR),
 		Options: v.network.dhcpOptions(), Hostname: i.Hostname, MTU: n.host.guestMTU(&v.network),
 		Metadata: nft.MetadataAddr}
+	// Lease the first IPv6 address that is not a delegated prefix.
 	if k := slices.IndexFunc(i.Addresses, func(a Address) bool {
 		return a.IP.Is6() && constraint.Block(a.IP).IsSingleIP()
 	}); k >= 0 {
@@ -48,12 +49,14 @@ func (n *network) lease(index int) (dhcp.Lease, bool) {
 
 // dhcpOptions returns Network.DHCP with its defaults.
 func (n *Network) dhcpOptions() DHCPOptions {
+	// The zero address stands for the network's own resolver (AmazonProvidedDNS).
 	o := DHCPOptions{Domains: []string{n.domain()}, DNS: []netip.Addr{{}}}
 	if n.DHCP != nil {
 		o = *n.DHCP
 	}
 	named := o.DNS
 	o.DNS = nil
+	// An option set without DNS servers gets the same resolver at its link-local address.
 	if len(named) == 0 && !n.NoDNS {
 		named = []netip.Addr{linkLocalResolver}
 	}
@@ -90,6 +93,7 @@ func (n *network) serveAutoconfig(s *link.GuestSocket) {
 // respond replies to a packet from the tap with the given link index.
 func (n *network) respond(s *link.GuestSocket, index int, p link.Packet) {
 	v, cost := n.view.Load(), 1.0
+	// Only DHCPv6 packets have a UDP payload. The others are ICMPv6.
 	if p.Data() != nil {
 		cost = dhcpCost
 	}
@@ -128,6 +132,7 @@ func (n *network) advertise(ctx context.Context, s *link.GuestSocket) {
 			case now[index] && (due || !told[index]):
 				s.Send(index, i.MAC, link.RouterAdvertisement(routerLifetime, n.host.guestMTU(&v.network)))
 			case !now[index] && told[index]:
+				// A lifetime of 0 withdraws the default route.
 				s.Send(index, i.MAC, link.RouterAdvertisement(0, n.host.guestMTU(&v.network)))
 			}
 		}

@@ -80,6 +80,7 @@ func (n *network) ensureBalancer(want *Network, id string, interfaces []Interfac
 	for k, tap := range taps {
 		err = errors.Join(err, n.setUp(tap, interfaces[k], want.mtu()))
 	}
+	// Make the new links known to the network's services.
 	n.publishPlugged()
 	if err == nil {
 		g.nics, g.blocks = nics, slices.Clone(want.CIDRs)

@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
+// limiter returns the rate limiter that an instance's interfaces share, named after the end of its ID.
 func (i Interface) limiter() link.Limiter { return link.Limiter(tail(i.instance(), 12)) }
 
 // isLimited reports whether the tap of an interface is to have a limiter.
@@ -19,6 +20,7 @@ func (n *network) isLimited(i Interface) bool { return i.Mbps > 0 && !n.host.noL
 // limit applies an interface's bandwidth limit to its tap. If the kernel lacks support, guests run without limits.
 func (n *network) limit(tap netlink.Link, i Interface) error {
 	if n.isLimited(i) {
+		// limiters is nil until pruneLimiters has read the existing ones from the kernel.
 		if n.limiters != nil {
 			n.limiters[i.limiter()] = true
 		}

@@ -72,12 +72,15 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 		c.hosts, c.closed, c.hasRelays = slices.Clone(want.Hosts), slices.Clone(want.Closed), len(want.Relays) > 0
 		c.keys = maps.Clone(want.Keys)
 	}
+	// Skip addresses that the host or its routers use. ipv6 records whether any route needs IPv6 forwarding.
 	public, ipv6 := maps.Clone(withoutTaken(h, want.Public)), false
 	maps.DeleteFunc(public, func(a, _ netip.Addr) bool {
 		ipv6 = ipv6 || a.Is6()
 		return a.Is6() && !h.hasIPv6
 	})
 	relays, subnets := maps.Clone(want.Relays), h.topology.Load().Addresses
+	// A relay is a host that knows where each address of a block is. Skip the blocks that this host relays itself,
+	// cannot route, or has on-link.
 	maps.DeleteFunc(relays, func(block netip.Prefix, relay netip.Addr) bool {
 		ipv6 = ipv6 || block.Addr().Is6() && relay != want.Self
 		return relay == want.Self || block.Addr().Is6() && !h.hasIPv6 || slices.ContainsFunc(subnets, block.Overlaps)
@@ -99,6 +102,7 @@ func (h *Host) admit(ctx context.Context, want Cluster) error {
 	if len(want.Relays) > 0 {
 		rules.RelayGateways = link.RelayGateways()
 	}
+	// Closed lists the address ranges of further hosts, which the firewall protects from guests.
 	for _, r := range want.Closed {
 		for a := r[0]; a.IsValid() && a.Compare(r[1]) <= 0; a = a.Next() {
 			if len(rules.Closed) == maxClosed {
@@ -114,6 +118,7 @@ func (h *Host) admit(ctx context.Context, want Cluster) error {
 		rules.Tunnel = tunnelName(h.cfg.Prefix)
 	}
 	h.mu.Lock()
+	// Clearing prepared makes prepare reinstall the host's nftables table.
 	h.mu.cluster, h.mu.prepared = rules, false
 	h.mu.Unlock()
 	if err := h.prepare(false); err != nil {

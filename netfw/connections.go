@@ -40,11 +40,13 @@ func (h *Host) Connections(ctx context.Context, networkID, iface string) ([]Conn
 func (i *Interface) ownHalf(c Connection) Connection {
 	switch {
 	case !c.Balancer.IsValid():
+	// The interface is the target: keep the leg after the load balancer's DNAT.
 	case slices.ContainsFunc(i.Addresses, func(a Address) bool { return a.IP == c.ReplySrc.Addr() }):
 		c.Src, c.Dst = c.ReplyDst, c.ReplySrc
 	case c.Dst == c.ReplySrc: // the target's leg, which is not this interface's
 		return Connection{}
 	default:
+		// The interface is the client: keep the leg before the DNAT.
 		c.ReplySrc, c.ReplyDst, c.Balancer = c.Dst, c.Src, netip.Addr{}
 	}
 	return c
@@ -69,15 +71,18 @@ func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connect
 	if err != nil {
 		return err
 	}
+	// inside is for the network's namespace, and outside for the host's.
 	var inside, outside []Connection
 	for _, c := range all {
 		v4 := c.Src.Addr().Is4() && c.Dst.Addr().Is4() && c.ReplySrc.Addr().Is4() && c.ReplyDst.Addr().Is4()
+		// IPv6 is never translated, so the reply tuple must mirror the original.
 		if !v4 && (!c.Src.Addr().Is6() || !c.Dst.Addr().Is6() || c.ReplySrc != c.Dst || c.ReplyDst != c.Src) {
 			return fmt.Errorf("%w: connection from %s to %s", ErrInvalid, c.Src, c.Dst)
 		}
 		if n.balancing.listeners[cmp.Or(c.Balancer, c.Dst.Addr())] != nil {
 			continue // the load balancer's host already tracks the whole connection
 		}
+		// A connection to a public address shows as DNAT in IPv4, and as an external source in IPv6.
 		toPublic := c.Dst != c.ReplySrc || !v4 && !n.view.Load().network.contains(c.Src.Addr())
 		if !i.owns(c) || len(inside) >= ofInstance || toPublic && len(outside) >= ofAccount {
 			continue
@@ -100,6 +105,7 @@ func (i *Interface) owns(c Connection) bool {
 		if a.IP.Is6() {
 			return block.Contains(c.Src.Addr()) || block.Contains(c.Dst.Addr())
 		}
+		// These are the source after SNAT and the destination before DNAT.
 		leavesAs, calledAs := c.ReplyDst.Addr(), c.Dst.Addr()
 		return c.Src.Addr() == a.IP && (leavesAs == a.IP || leavesAs == a.Public) ||
 			c.ReplySrc.Addr() == a.IP && (calledAs == a.IP || calledAs == a.Public)

@@ -31,6 +31,7 @@ func (n *network) socketFor(iface string) (*link.TapSocket, netip.Addr, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if v := n.view.Load(); n.ns != nil && v != nil {
+		// byIndex lists the plugged interfaces, whose taps are in the network's namespace, by link index.
 		for index, id := range v.byIndex {
 			if i := v.interfaces[id]; id == iface && len(i.Addresses) > 0 {
 				socket, err := n.ns.NewTapSocket(index, gateway(v.subnets[i.Subnet].CIDR))

@@ -71,6 +71,8 @@ type endpointClients struct {
 	conns map[*endpointConn]bool
 }
 
+// connects reports whether the origin may reach the API: through a VPC endpoint, or at EndpointAddr with a public
+// address.
 func (o Origin) connects() bool { return o.Endpoint != "" || o.Public.IsValid() && !o.Direct }
 
 // origin returns the origin of the connections from a private address to an address of the Endpoint.
@@ -78,6 +80,7 @@ func (v *view) origin(private, to netip.Addr) Origin {
 	i := v.interfaces[v.byAddr[private]]
 	o := v.origins[i.Subnet]
 	o.Network, o.Interface, o.Private = v.network.ID, i.ID, private
+	// The guest has dialed the private address of an interface endpoint.
 	if to != EndpointAddr() {
 		o.Endpoint, o.Direct = v.network.Endpoints[to], true
 	}

@@ -39,11 +39,13 @@ func (n *network) translate(want *Network, desired map[string]Interface) []nft.T
 	seen := make(map[string]bool, len(desired))
 	for k := range want.Interfaces {
 		i, ok := desired[want.Interfaces[k].ID]
+		// An invalid interface has had its addresses removed, and gets no rules.
 		if !ok || seen[i.ID] || len(i.Addresses) == 0 {
 			continue
 		}
 		seen[i.ID] = true
 		if i.FlowLog {
+			// Host.Flows reports the interfaces in logged.
 			n.logged[i.ID] = true
 		}
 		t := nft.Tap{Name: TapName(n.host.cfg.Prefix, i.ID), MAC: i.MAC, Groups: i.Groups, AnySource: i.AnySource,

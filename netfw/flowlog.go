@@ -24,6 +24,7 @@ func (h *Host) Flows(ctx context.Context, networkID string) (map[string]Interfac
 		}
 		for id := range n.logged {
 			tap := TapName(h.cfg.Prefix, id)
+			// The second field, Skipped, marks the counts as incomplete.
 			all[id] = (InterfaceFlows{byTap[tap], err != nil ||
 				slices.Contains(skipped, tap)})
 			if !n.desired[id].FlowLog {

@@ -63,6 +63,7 @@ func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChan
 	}
 	before, now := n.bindings, n.natBindings()
 	n.bindings = now
+	// Addresses in lost lose all their connections. For those in moved, ends decides for each connection.
 	var lost []netip.Addr
 	var moved []netip.Addr
 	for a, s := range before {
@@ -77,6 +78,7 @@ func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChan
 			moved = append(moved, a)
 		}
 	}
+	// With the source/destination check off somewhere, an unassigned source address can be legitimate.
 	anySource := slices.ContainsFunc(n.taps, func(t nft.Tap) bool { return t.AnySource }) ||
 		slices.ContainsFunc(n.overlay.peers, func(p nft.Peer) bool { return p.AnySource })
 	local := n.local(want)
@@ -95,9 +97,11 @@ func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChan
 		switch {
 		case f.Balancer.IsValid():
 			return slices.ContainsFunc(lost, f.Has) || !n.balancing.has(f.Balancer) || unassigned(f.ReplySrc)
+		// A connection between two remote guests belongs here only if a next hop on this host routes it.
 		case slices.ContainsFunc(lost, f.Has),
 			now[f.Src].remote && now[f.ReplySrc].remote && len(n.routing.policy.NextHops) == 0:
 			return true
+		// The connection's SNAT or DNAT uses a public address that the guest no longer has.
 		case f.Src != f.ReplyDst && now[f.Src].public != f.ReplyDst,
 			f.Dst != f.ReplySrc && now[f.ReplySrc].public != f.Dst:
 			return true
@@ -203,6 +207,7 @@ func (h *Host) endPublicFlows(lost map[netip.Addr]bool) error {
 		return err
 	}
 	ends := func(a, other netip.Addr) bool { return byAddress(lost, a) && !across(a, other) }
+	// A nil namespace is the host's own.
 	var host *link.Namespace
 	return host.EndFlowsOf(slices.Collect(maps.Keys(lost)), func(f link.Flow) bool {
 		return ends(f.Src, f.Dst) || ends(f.Dst, f.Src)
@@ -214,6 +219,7 @@ func (h *Host) endPublicFlows(lost map[netip.Addr]bool) error {
 func (h *Host) endInheritedFlows(routed map[netip.Addr]string) error {
 	overlay, lost := publicOverlayName(h.cfg.Prefix), map[netip.Addr]bool{}
 	h.allocate.Lock()
+	// inherited and routed map public addresses to their links, at startup and now. The overlay leads to other hosts.
 	for a, was := range h.inherited {
 		if _, held := h.holders[a]; !held && was != overlay && (routed[a] == "" || routed[a] == overlay) {
 			lost[a] = true
@@ -234,6 +240,7 @@ func (h *Host) endStrayFlows() (err error) {
 	if !h.strayFlows.Swap(false) {
 		return nil
 	}
+	// After an error, the next call tries again.
 	defer func() { h.strayFlows.CompareAndSwap(false, err != nil) }()
 	routed, err := link.Public()
 	if err != nil {

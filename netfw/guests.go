@@ -43,6 +43,7 @@ func (n *network) guestAt(from net.Addr) guestKey {
 
 func (k guestKey) ofAccount() guestKey { return guestKey{account: k.account} }
 func (k guestKey) ofInstance() guestKey {
+	// The prefix keeps the key distinct from the account's, even if the instance is unknown.
 	return guestKey{account: k.account, instance: "of " + k.instance}
 }
 

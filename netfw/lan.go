@@ -56,6 +56,8 @@ func withoutTaken[V any](h *Host, public map[netip.Addr]V) map[netip.Addr]V {
 // holds h.allocate.
 func (h *Host) announce() error {
 	t, clustered := h.topology.Load(), h.cluster.mayHaveMoved.Load() != nil
+	// An address is announced on the link whose subnet contains it, or else on the fallback link. Index 0 means not at
+	// all.
 	subnets, fallback4, fallback6 := t.Subnets, cmp.Or(h.clusterInterface, t.Default4),
 		cmp.Or(t.Default6, h.clusterInterface, t.Default4)
 	if !clustered && h.cfg.Masquerade {
@@ -74,6 +76,7 @@ func (h *Host) announce() error {
 		}
 	}
 	inPool := func(a netip.Addr) bool { return slices.ContainsFunc(h.cfg.Pool, constraint.Block(a).Overlaps) }
+	// In a cluster, remove the kernel's proxy ARP entries: they would keep replying after an address has moved.
 	if err := h.announcer.Hold(public); clustered {
 		return errors.Join(err, link.EnsureProxies(nil, inPool))
 	} else if err != nil {
@@ -81,6 +84,8 @@ func (h *Host) announce() error {
 	}
 	// No other host can take over the addresses, so the kernel may reply too, even while the process is down.
 	maps.DeleteFunc(public, func(a netip.Addr, _ int) bool { return !inPool(a) })
+	// The predicate selects the entries that may be removed. It spares an earlier process's addresses until the first
+	// Sweep.
 	return link.EnsureProxies(public, func(a netip.Addr) bool { return inPool(a) && h.inherited[a] == "" })
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
+// keeps reports whether existing connections to a target may stay open.
 func (l *Listener) keeps(target netip.AddrPort) bool {
 	keep, named := l.Keep[target]
 	return keep || !named && l.KeepOthers || slices.Contains(l.Targets, target)
@@ -58,6 +59,7 @@ func (n *network) setListeners(want *Network) (err error) {
 		return nil
 	}
 	if b.reached == nil { // former targets may have connections from the time of an earlier process
+		// This also rebuilds b.reached from conntrack.
 		err, b.checked = n.deleteStaleBalancerFlows(), false
 	}
 	b.reachTargets()
@@ -87,6 +89,7 @@ func (b *balancing) reachTargets() {
 
 // addHops adds a next hop from each load balancer to each host of its targets.
 func (b *balancing) addHops(remote []Remote) {
+	// Each target host gets a slot, which is encoded in the next hop's MAC. Collisions are resolved by linear probing.
 	slots := map[int]netip.Addr{}
 	slotOf := func(host netip.Addr) int { // derived from the address, so it is stable across restarts
 		slot := int(binary.BigEndian.Uint32(host.AsSlice()) % link.BalancerSlots)
@@ -143,6 +146,7 @@ func (n *network) deleteStaleBalancerFlows() error {
 	}
 	b.reached = map[netip.Addr]map[netip.Addr]bool{}
 	b.reachTargets()
+	// Returning true deletes the connection. f.Balancer is set if it has passed through a load balancer.
 	err := n.ns.EndFlows(func(f link.Flow) bool {
 		listeners := b.listeners[cmp.Or(f.Balancer, f.ReplySrc)]
 		k := slices.IndexFunc(listeners, func(l Listener) bool {
@@ -152,6 +156,7 @@ func (n *network) deleteStaleBalancerFlows() error {
 		case !f.Balancer.IsValid():
 			return k >= 0
 		case b.remote[f.Balancer]:
+			// Only the load balancer's own host may translate its connections.
 			return translated
 		case k < 0, !translated, !listeners[k].keeps(netip.AddrPortFrom(f.ReplySrc, f.ReplyPort)):
 			return true

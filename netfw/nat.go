@@ -79,6 +79,7 @@ func (n *network) ensureGateway(want *Network, i Interface) error {
 	if err != nil {
 		return err
 	}
+	// Also delete the connections that are translated to an address which the gateway no longer has.
 	err = errors.Join(n.setUp(l, i, spec.MTU),
 		g.ns.EndFlows(func(f link.Flow) bool { return !slices.Contains(spec.Addrs, f.ReplyDst) }))
 	n.publishPlugged()

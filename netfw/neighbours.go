@@ -72,6 +72,7 @@ func Purge(ctx context.Context, prefix, owner string) error {
 		return err
 	}
 	err = link.EnsureProxies(nil, func(a netip.Addr) bool {
+		// Remove proxy ARP for the addresses that are routed to this prefix's uplinks.
 		return strings.HasPrefix(h.inherited[a], h.cfg.Prefix+"u")
 	})
 	_, sweepErr := h.Sweep(ctx) // no network is applied, so everything is a leftover

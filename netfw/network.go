@@ -126,7 +126,9 @@ func (n *network) apply(want *Network) error {
 	if !same || !n.ready {
 		addError("unplug", n.unplug(desired))
 	}
+	// adopts means that the kernel may still hold state from an earlier process.
 	previous, adopts := n.taps, !n.ready
+	// moved reports a change among the interfaces on other hosts or in peered networks.
 	moved := n.overlay.setRemote(want.Remote)
 	moved = n.setPeerings(want.Peerings) || moved
 	if !same {
@@ -146,6 +148,7 @@ func (n *network) apply(want *Network) error {
 	public := n.ensurePublic(desired, linksCurrent)
 	addError("public addresses", public)
 	if !same || moved || !n.published(want) {
+		// Replace the snapshot that DHCP, DNS and the metadata service read.
 		n.publish(want)
 	}
 	addError("services", n.serve(want))
@@ -268,6 +271,7 @@ func (n *network) unplug(desired map[string]Interface) error {
 			continue
 		}
 		name := TapName(prefix, id)
+		// A tap that is not plugged yet is still in the host's namespace (nil).
 		errs = append(errs, n.host.removeLink(n.ns, name), n.host.removeLink(nil, name))
 		delete(n.plugged, id)
 	}
@@ -317,6 +321,7 @@ func (n *network) ensurePublic(desired map[string]Interface, same bool) error {
 	}
 	seen := map[netip.Addr]bool{}
 	for _, i := range desired {
+		// The guest may be running on another host, which then has its public addresses.
 		if i.Standby {
 			continue
 		}
@@ -446,6 +451,7 @@ func (h *Host) Remove(ctx context.Context, id string) error {
 	h.mu.Lock()
 	delete(h.mu.networks, id)
 	h.mu.Unlock()
+	// Release the network's public addresses, and delete their conntrack entries on the host.
 	ended := h.hold(holder{network: id}, nil)
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
@@ -457,6 +463,7 @@ func (h *Host) Remove(ctx context.Context, id string) error {
 func (h *Host) removeNamespace(name string) error {
 	if ns, err := link.OpenNamespace(name); err == nil {
 		links, err := link.Links(ns)
+		// A load balancer's namespace also holds its proxy processes.
 		if strings.HasPrefix(name, h.cfg.Prefix+"-lb") {
 			err = errors.Join(err, ns.KillUnprivileged())
 		}

@@ -84,16 +84,20 @@ func (o *offloader) offload(src, dst netip.AddrPort) error {
 	v, gateway := n.view.Load(), n.plugged[o.id]
 	guest, here := n.plugged[v.byAddr[src.Addr()]]
 	mark, routed := n.routing.marks[o.id]
+	// Offload only from an active local guest to the outside, through a gateway without a bandwidth limit, and while
+	// the network needs no repair.
 	if !here || guest.Standby || !routed || gateway.Mbps > 0 || v.network.contains(dst.Addr()) ||
 		n.damaged || n.staleFlows || !n.linksApplied {
 		return nil
 	}
 	sources, err := o.sources(src, dst)
+	// A connection that is translated before it reaches the gateway is not offloaded.
 	if err != nil || sources[0] != src {
 		return err
 	}
 	c := nft.NATConnection{GuestTap: TapName(n.host.cfg.Prefix, guest.ID), GatewayTap: TapName(n.host.cfg.Prefix, o.id),
 		Mark: mark, Guest: src, Gateway: sources[1], Public: sources[2], Remote: dst}
+	// conntrack will not see the offloaded packets, so turn off its TCP window checks in all three entries.
 	ignoreWindows := func() error {
 		return errors.Join(o.outer.IgnoreWindow(src, dst), o.inner.IgnoreWindow(src, dst),
 			o.outer.IgnoreWindow(c.Gateway, dst))

@@ -31,8 +31,9 @@ const tableName = "aureole"
 
 // Host is the network of one host. It is safe for concurrent use; calls for the same network run sequentially.
 type Host struct {
-	cfg     Config
-	log     *slog.Logger
+	cfg Config
+	log *slog.Logger
+	// outside is the nftables table in the host's own namespace.
 	outside *nft.Table
 	// firewalls keeps third-party firewalls open for guest traffic.
 	firewalls *hostfw.Keeper

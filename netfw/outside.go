@@ -63,6 +63,7 @@ func (h *Host) ensureOutside() error {
 	// If the host already forwards IPv6, install the IPv6 rules even before a network needs them, so that a restart
 	// keeps them.
 	if h.hasIPv6 && (h.mu.ipv6 || !ipv6.Off) {
+		// Borrowed means that Aureole, not the operator, enabled forwarding. It is then restricted to guests.
 		o.IPv6 = &nft.OutsideIPv6{OnlyGuests: ipv6.Off || ipv6.Borrowed, Routers: ipv6.Forced, Bridges: ipv6.Bridges}
 		for _, s := range topology.Subnets {
 			if s.Addr().Is6() {
@@ -93,6 +94,7 @@ func (h *Host) ensureOutside() error {
 		h.log.Info("the host now forwards IPv6, only for guests")
 	}
 	h.firewalls.UseIPv6(h.mu.ipv6)
+	// Start enforcing the per-account limits on the host's conntrack table.
 	return beginCensus(&h.census, nil, "account")
 }
 

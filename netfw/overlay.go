@@ -86,6 +86,7 @@ func (n *network) ensureOverlay(vni int) error {
 func (n *network) routeRemote() (err error) {
 	o, u := &n.overlay, n.host.underlay.Load()
 	switch {
+	// VNI 0 means that the network exists only on this host.
 	case o.vni == 0:
 		return link.DeleteLink(n.ns, nft.Overlay)
 	case u == nil:

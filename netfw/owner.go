@@ -71,6 +71,7 @@ func (h *Host) otherOwner(name string) (string, error) {
 		return "", err
 	}
 	switch mark, err := ns.Mark(); {
+	// Older versions left no mark. Assume that such guests are this server's if it has any running.
 	case err != nil, mark == h.ownerMark(), mark == "" && h.cfg.HasGuests:
 		return "", err
 	case mark == "":

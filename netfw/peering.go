@@ -17,9 +17,10 @@ import (
 // network on other hosts. Both put their routes into the routing table selected by the peering's firewall mark.
 type peering struct {
 	Peering
-	peers   []nft.Peer
-	routes  [2]map[netip.Addr]netip.Addr // address -> host, for each of the links
-	devices [2]*link.Overlay             // nil if they are to be read from the kernel
+	peers []nft.Peer
+	// Address -> host; index 0 is the veth pair and 1 the VXLAN device, as in devices.
+	routes  [2]map[netip.Addr]netip.Addr
+	devices [2]*link.Overlay // nil if they are to be read from the kernel
 	routed  bool
 }
 
@@ -56,7 +57,9 @@ func newPeering(want Peering) *peering {
 	var behind [2][]Remote
 	for _, r := range want.Interfaces {
 		k := 1
+		// Only an interface's own addresses may cross a peering, even with its source/destination check off.
 		r.AnySource = false
+		// A zero Host means this host.
 		if !r.Host.IsValid() {
 			k, r.Host = 0, link.ThisHost()
 		}
@@ -153,6 +156,7 @@ func (p *peering) objects() (all []link.Object) {
 
 // validPeering reports whether a peering can be applied.
 func (n *Network) validPeering(p Peering) bool {
+	// The two VNIs are both set or both 0. Remote interfaces need a VNI, and no peer address may lie in this network.
 	return validID.MatchString(p.ID) && validID.MatchString(p.Network) && p.Network != n.ID &&
 		min(p.VNI, p.PeerVNI) >= 0 && max(p.VNI, p.PeerVNI) <= MaxVNI && (p.VNI == 0) == (p.PeerVNI == 0) &&
 		!slices.ContainsFunc(p.Interfaces, func(r Remote) bool {

@@ -48,6 +48,7 @@ func (h *Host) PrepareTap(ctx context.Context, networkID, iface string, queues i
 		return "", err
 	}
 	if inside != nil {
+		// A tap has a carrier while a guest holds it open.
 		if carrier(inside) {
 			return "", fmt.Errorf("%w: %s", ErrInUse, name)
 		}
@@ -152,6 +153,7 @@ func (n *network) setUp(l netlink.Link, i Interface, mtu int) error {
 		}
 		hosts = append(hosts, h)
 	}
+	// The guest may be running on another host, so its addresses are not routed to this tap.
 	if i.Standby {
 		hosts = nil
 	}

@@ -38,6 +38,7 @@ func (n *network) nextHop(id string) (Remote, bool) {
 	if i, ok := n.desired[id]; ok && !i.Standby {
 		r = Remote{ID: id, Addresses: i.Addresses, AnySource: i.AnySource, NATGateway: i.NATGateway}
 	}
+	// A next hop must have its source/destination check turned off.
 	return r, r.AnySource && len(r.Addresses) > 0
 }
 
@@ -91,6 +92,7 @@ func (n *network) setOrigins() {
 func markFor(routes []nft.Route, dst netip.Addr) uint32 {
 	best := nft.Route{Mark: nft.Blackhole}
 	for _, r := range routes {
+		// Bits is -1 for the initial zero prefix, so a default route beats it.
 		if r.Destination.Bits() > best.Destination.Bits() && r.Destination.Contains(dst) {
 			best = r
 		}
@@ -136,6 +138,7 @@ func (n *network) setTargets() {
 	r.marks, r.policy.NextHops, r.policy.Routers = map[string]uint32{}, map[[6]byte]uint32{}, nil
 	for _, id := range slices.Sorted(maps.Keys(targets)) {
 		mark := before[id]
+		// Keep an existing mark. Otherwise probe from the hash for a free one.
 		for sum := crc32.ChecksumIEEE([]byte(id)); mark == 0; sum++ {
 			if m := link.MarkBase | sum&link.MarkMask; !taken[m] {
 				mark, taken[m] = m, true
@@ -143,6 +146,7 @@ func (n *network) setTargets() {
 		}
 		r.marks[id] = mark
 		hop, ok := n.nextHop(id)
+		// by is the link behind which the hop lies: its tap if it is local, and otherwise the overlay.
 		by := nft.Overlay
 		if ok && !hop.Host.IsValid() {
 			by, r.policy.NextHops[link.NextHopMAC(hop.Addresses[0].IP)] = TapName(n.host.cfg.Prefix, id), mark
@@ -176,6 +180,7 @@ func (n *network) setRoutes(id string, blocks []netip.Prefix, before []nft.Route
 	}
 	r.policy.Routes[id] = routes
 	if !slices.Equal(before, routes) && r.tables[id].Exits().Internet {
+		// This triggers endReroutedFlows.
 		r.rerouted.Store(true)
 	}
 }
@@ -251,6 +256,7 @@ func (n *network) update(d Delta) error {
 	}
 	for id, table := range d.Routes {
 		have, ok := r.tables[id]
+		// Gaining or losing an internet gateway changes which public addresses are in effect.
 		if !ok || table.validate() != nil || have.Exits().Internet != table.Exits().Internet {
 			return ErrNeedsApply
 		}
@@ -291,6 +297,7 @@ func (n *network) endReroutedFlows() error {
 				return false
 			}
 			mark := markFor(policy.Routes[policy.Subnets[v.interfaces[v.byAddr[f.Src]].Subnet].Routes], f.Dst)
+			// A connection must have SNAT exactly if it is routed to the internet gateway. Delete it otherwise.
 			return mark != nft.Blackhole && (mark == nft.Direct) != (f.ReplyDst != f.Src)
 		})
 	})

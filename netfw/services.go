@@ -204,6 +204,7 @@ func (n *Network) zone(interfaces map[string]Interface) *dns.Zone {
 		addAll(i.Addresses)
 	}
 	for _, r := range n.Remote {
+		// A migrating guest's interface is both local and remote, and was added above.
 		if _, moving := interfaces[r.ID]; !moving {
 			addAll(r.Addresses)
 		}

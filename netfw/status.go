@@ -159,6 +159,7 @@ func (h *Host) ownsLink(name, have string) bool {
 		return true
 	}
 	rest, ok := strings.CutPrefix(name, h.cfg.Prefix)
+	// The form is the prefix, t (tap) or u (uplink), and hex digits up to Linux's maximum name length.
 	return ok && have == "" && len(name) == 15 && (rest[0] == 't' || rest[0] == 'u') &&
 		strings.Trim(rest[1:], "0123456789abcdef") == ""
 }

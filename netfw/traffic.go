@@ -30,6 +30,7 @@ func (h *Host) Traffic(_ context.Context, networkID string) (map[string]Traffic,
 		if id == "" || s == nil {
 			continue
 		}
+		// What the host transmits on a tap is what the guest receives.
 		t := Traffic{BytesIn: s.TxBytes, BytesOut: s.RxBytes, PacketsIn: s.TxPackets, PacketsOut: s.RxPackets}
 		if g := n.gateways[id]; g != nil {
 			if failed := errors.Join(g.count(&t), n.addOffloaded(l.Attrs().Name, &t)); failed != nil {

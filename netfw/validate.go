@@ -132,6 +132,7 @@ func (n *Network) checkInterface(i *Interface, subnets map[string]Subnet) error 
 		if !inside || a.IP == gateway(s.CIDR) {
 			return fmt.Errorf("%w: %s: address %s is not a guest address in subnet %s", ErrInvalid, i.ID, a.IP, s.CIDR)
 		}
+		// IPv6 is not translated, so a public IPv6 address equals the private one.
 		if !a.Public.IsValid() || a.IP.Is6() && a.Public == a.IP {
 			continue
 		}

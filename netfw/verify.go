@@ -76,6 +76,7 @@ func (h *Host) verifyCluster(f *Findings, outside *hostInventory) error {
 	c, name, mark := &h.cluster, publicOverlayName(h.cfg.Prefix), alias(h.cfg.Prefix, "hosts")
 	c.Lock()
 	defer c.Unlock()
+	// The host has not joined a cluster.
 	if c.public == nil {
 		return nil
 	}
@@ -115,9 +116,11 @@ func (h *Host) verifyCluster(f *Findings, outside *hostInventory) error {
 
 // verify compares a network with the kernel, and marks lost state so that the next Apply restores it.
 func (n *network) verify(f *Findings, outside *hostInventory) error {
+	// No Apply has configured the network yet.
 	if n.router == nil {
 		return nil
 	}
+	// lose records a finding and discards the cached kernel state, so that the next Apply redoes everything.
 	lose := func(what string) {
 		f.Losses = append(f.Losses, Loss{n.id, what})
 		n.damaged, n.public, n.overlay.device, n.overlay.routed = true, nil, nil, false

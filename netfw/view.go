@@ -34,7 +34,7 @@ type view struct {
 	byAddr     map[netip.Addr]string
 	byIndex    map[int]string
 	zone       *dns.Zone
-	origins    map[string]Origin // see routing.origins
+	origins    map[string]Origin // how each subnet reaches the API endpoint, by subnet ID
 }
 
 // publish replaces the view with one for the desired state.
@@ -99,6 +99,7 @@ func (n *network) publishPlugged() {
 	n.setView(&v)
 }
 
+// indexes maps link indexes to the IDs of plugged interfaces. It also drops unplugged ones from tapIndex.
 func (n *network) indexes() map[int]string {
 	m := make(map[int]string, len(n.tapIndex))
 	for id, index := range n.tapIndex {

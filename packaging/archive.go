@@ -38,6 +38,7 @@ func newTree(w io.Writer, t time.Time) *tree {
 func (t *tree) add(h tar.Header, content []byte) {
 	t.has[h.Name] = true
 	if parent := path.Dir(h.Name); !t.has[parent] {
+		// The recursion ends at ".", which newTree marks as present.
 		t.add(tar.Header{Typeflag: tar.TypeDir, Name: parent, Mode: 0o755}, nil)
 	}
 	if h.Typeflag == tar.TypeDir {

@@ -73,6 +73,7 @@ func (r release) adaptToDebian(info *nfpm.Info) {
 	info.Recommends = []string{"ca-certificates"}
 	info.Suggests = []string{"awscli", "libvirt-daemon-system"}
 	for _, c := range info.Contents {
+		// Debian keeps the zsh completions of packages in a different directory.
 		c.Destination = strings.Replace(c.Destination, "/zsh/site-functions/", "/zsh/vendor-completions/", 1)
 	}
 	info.Contents = append(info.Contents,

@@ -19,6 +19,7 @@ func (r *request) monitor() {
 		return
 	}
 	r.logSource()
+	// to is the bucket's access log destination, or nil if logging is off.
 	to, measured := r.srv.objects.Configs.MonitoringOf(r.ctx, r.bucket)
 	if measured {
 		r.measure()
@@ -59,6 +60,7 @@ func (b *logLine) word(s string) {
 	}
 }
 
+// number appends a numeric field, or "-" if n is not positive.
 func (b *logLine) number(n int64) {
 	if n <= 0 {
 		b.word("")
@@ -209,6 +211,7 @@ func (r *request) logAuth(b *logLine) {
 		switch {
 		case r.verified.Presigned:
 			kind = "QueryString"
+		// byForm means a browser-based POST upload, which is signed in its form fields.
 		case r.op.auth == byForm:
 			kind = "POST"
 		}

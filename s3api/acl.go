@@ -120,6 +120,7 @@ func (r *request) aclBody(valid func(canned string) bool) (object.ACLInput, erro
 	var doc s3xml.AccessControlPolicy
 	present, err := r.readOptionalXML("AccessControlPolicy", &doc)
 	switch {
+	// ACL headers exclude any body, even one that could not be parsed.
 	case !in.IsZero() && (present || err != nil && r.contentLength() != 0):
 		return in, s3err.New(s3err.UnexpectedContent)
 	case err != nil:
@@ -155,6 +156,7 @@ func documentGrant(g *s3xml.Grant, byEmail emails) (object.Grant, error) {
 		return out, s3err.New(s3err.MalformedACL)
 	}
 	kind := g.Grantee.Type
+	// xsi:type may have a namespace prefix.
 	if _, local, prefixed := strings.Cut(kind, ":"); prefixed {
 		kind = local
 	}

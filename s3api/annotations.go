@@ -28,11 +28,13 @@ func putObjectAnnotation(r *request) (*response, error) {
 	in.Body, in.Size, in.ContentMD5, in.Checksums = up.body, up.size, up.md5, up.checksums
 	res, err := r.srv.objects.Annotations.PutAnnotation(r.ctx, r.who, in)
 	if err != nil {
+		// If reading the body failed, explain reports that as the cause.
 		return nil, deleteMarkerError(up.explain(err))
 	}
 	resp := r.ok()
 	resp.set("ETag", quoted(res.ETag))
 	resp.set(hdrObjectVersion, res.VersionID)
+	// true also sends x-amz-checksum-type.
 	resp.setChecksums(res.Checksums, true)
 	resp.setEncryption(&res.Encryption)
 	x := s3xml.New("PutObjectAnnotationOutput", 256)

@@ -18,6 +18,7 @@ func (in auditInput) Members() map[string]any {
 	for _, p := range r.query {
 		switch value := r.query.get(p.Name); {
 		case !r.op.usesParam(p.Name):
+		// A subresource such as ?acl is logged without a value. Only uploadId and list-type have one that matters.
 		case p.Name == r.op.sub && p.Name != "uploadId" && p.Name != "list-type":
 			members[p.Name] = ""
 		case p.Name == "tagKeys":
@@ -45,6 +46,7 @@ func (in auditInput) Members() map[string]any {
 			objects[i] = object
 		}
 		members["document"] = map[string]any{"Delete": map[string]any{"Object": objects}}
+	// settings is the request body if it configures a bucket or an object.
 	case len(r.settings) == 0:
 	case r.op.name == "PutBucketPolicy":
 		members["bucketPolicy"] = string(r.settings)

@@ -37,6 +37,7 @@ func (s *Server) authenticate(r *request) error {
 		return err
 	}
 	r.verified, err = s.verifier.Verify(&signed, &auth, cred.Secret.Reveal())
+	// The Eucalyptus service prefix was stripped from the path, but the client may have signed it.
 	if err != nil && r.maySignServicePath() {
 		signed.RawPath = r.servicePath + r.rawPath
 		r.verified, err = s.verifier.Verify(&signed, &auth, cred.Secret.Reveal())
@@ -107,6 +108,7 @@ func (r *request) checkSigned(scheme sigv4.Scheme) error {
 				"The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256.")
 		}
 	case sigv4.V4Header, sigv4.V4Presigned:
+		// onControl means a request to the S3 Control tagging API.
 		if r.level() == onControl {
 			return nil // tagKeys is a list, which may repeat
 		}

@@ -23,6 +23,7 @@ func getBucketRequestPayment(r *request) (*response, error) {
 
 // putBucketRequestPayment handles PUT /bucket?requestPayment
 func putBucketRequestPayment(r *request) (*response, error) {
+	// group, required and leaf build the body's XML schema. A leaf lists its allowed values.
 	n, err := r.readNode(group("RequestPaymentConfiguration", required(leaf("Payer", "Requester", "BucketOwner"))))
 	if err != nil {
 		return nil, err
@@ -37,6 +38,7 @@ func putBucketRequestPayment(r *request) (*response, error) {
 // checkPayer enforces requester pays. If another account than the owner's sends a request without the header that
 // accepts the charges, it returns an error.
 func (r *request) checkPayer() error {
+	// POST forms are checked by their handler, after authentication. Preflight requests have no caller.
 	if r.bucket == "" || r.op.auth != byRequest {
 		return nil
 	}
@@ -52,6 +54,7 @@ func (r *request) acceptsCharges(field func(string) string) error {
 	if r.who.Anonymous || !strings.EqualFold(field("x-amz-request-payer"), "requester") {
 		return s3err.New(s3err.AccessDenied)
 	}
+	// The response then gets x-amz-request-charged.
 	r.charged = true
 	return nil
 }

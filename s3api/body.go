@@ -83,6 +83,7 @@ func (r *request) openUpload(maxSize int64) (*upload, error) {
 
 // memory returns how much memory is needed to read the body.
 func (up *upload) memory() int64 {
+	// A negative size means that the length is unknown.
 	if up.size < 0 {
 		return uploadMemory
 	}
@@ -128,6 +129,7 @@ func (r *request) openBody(maxSize int64) (*upload, error) {
 		Trailer:       r.headerList("x-amz-trailer"),
 		Signature:     &r.verified,
 	}
+	// Amazon requires 8 KiB in every chunk but the last. Dialect holds configured deviations from Amazon.
 	if !r.srv.cfg.Dialect.SmallChunks {
 		o.MinChunk = 8 << 10
 	}
@@ -141,6 +143,7 @@ func (r *request) openBody(maxSize int64) (*upload, error) {
 		}
 		o.DecodedLength = n
 	}
+	// -2 means neither Content-Length nor chunked transfer encoding; -1 means chunked.
 	if o.ContentLength == -2 {
 		return nil, s3err.New(s3err.MissingContentLength)
 	}
@@ -279,6 +282,7 @@ func (r *request) readXML(root string, limit int64, d digest, v any) error {
 // readOptionalXML is readXML for an operation whose body is optional. It reports whether there was a body.
 func (r *request) readOptionalXML(root string, v any) (bool, error) {
 	switch n := r.contentLength(); {
+	// The request has neither Content-Length nor chunked transfer encoding.
 	case n == -2:
 		return false, nil
 	case n == 0 && strings.HasPrefix(r.payloadHash(), "STREAMING-"):
@@ -346,6 +350,7 @@ func (r *request) readDocument(limit int64, d digest) ([]byte, error) {
 			return nil, s3err.New(s3err.SlowDown)
 		}
 		defer r.srv.documents.Release(r.who.AccountID, up.size)
+		// Set only the deadline; the memory was reserved above.
 		httpd.Hold(r.fctx, 0, documentTime)
 	}
 	var spec object.ChecksumSpec
@@ -354,6 +359,7 @@ func (r *request) readDocument(limit int64, d digest) ([]byte, error) {
 			return nil, err
 		}
 	}
+	// A payload hash of 64 characters is a real SHA-256, unlike markers such as UNSIGNED-PAYLOAD.
 	if d == mustDigest && spec.Algorithm == checksum.None && up.md5 == nil && len(r.payloadHash()) != 64 {
 		return nil, s3err.Newf(s3err.InvalidRequest,
 			"Missing required header for this request: Content-MD5 OR x-amz-checksum-*")
@@ -364,6 +370,7 @@ func (r *request) readDocument(limit int64, d digest) ([]byte, error) {
 	}
 	err = verifyDocument(data, up, spec)
 	r.document = err == nil
+	// Keep configuration bodies for the audit log.
 	if r.method == "PUT" || r.op.name == "TagResource" || r.op.name == "RestoreObject" {
 		r.settings = data
 	}

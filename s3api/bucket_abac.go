@@ -21,6 +21,7 @@ func getBucketAbac(r *request) (*response, error) {
 
 // putBucketAbac handles PUT /bucket?abac
 func putBucketAbac(r *request) (*response, error) {
+	// group, required and leaf build the body's XML schema. A leaf lists its allowed values.
 	n, err := r.readNode(group("AbacStatus", required(leaf("Status", "Enabled", "Disabled"))))
 	if err != nil {
 		return nil, err

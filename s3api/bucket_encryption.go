@@ -73,6 +73,7 @@ func putBucketEncryption(r *request) (*response, error) {
 
 // deleteBucketEncryption handles DELETE /bucket?encryption
 func deleteBucketEncryption(r *request) (*response, error) {
+	// The zero value clears the bucket's configuration.
 	if err := r.srv.objects.Configs.PutBucketEncryption(r.ctx, r.who, r.bucket, object.BucketEncryption{}); err != nil {
 		return nil, err
 	}

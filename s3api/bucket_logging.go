@@ -25,6 +25,7 @@ func getBucketLogging(r *request) (*response, error) {
 			x.Close("TargetGrants")
 		}
 		keys := l.Keys
+		// LogKeysDefault means that no key format was given. Dialect holds configured deviations from Amazon.
 		if keys == object.LogKeysDefault && r.srv.cfg.Dialect.LoggingShowsDefaults {
 			keys = object.LogKeysSimple
 		}
@@ -98,6 +99,7 @@ func (r *request) loggingOf(in *s3xml.BucketLoggingStatus) (*object.Logging, err
 	f := e.Format
 	switch {
 	case f == nil:
+	// Exactly one key format must be given.
 	case (f.Simple == nil) == (f.Partitioned == nil):
 		return nil, s3err.New(s3err.MalformedXML)
 	case f.Simple != nil:

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
+// notificationElement returns the XML schema of the request body. filled is an element that must not be empty.
 func notificationElement() s3xml.Element {
 	filter := group("Filter",
 		group("S3Key", many(group("FilterRule", required(leaf("Name")), required(leaf("Value"))))))

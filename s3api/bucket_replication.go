@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
+// replicationElement returns the XML schema of the request body. filled is an element that must not be empty.
 func replicationElement() s3xml.Element {
 	status := leaf("Status", "Enabled", "Disabled")
 	minutes := s3xml.Element{Name: "Minutes", Type: s3xml.Integer}
@@ -58,6 +59,7 @@ func putBucketReplication(r *request) (*response, error) {
 		}
 		c.Rules = append(c.Rules, out)
 	}
+	// Store the XML, including generated rule IDs, for GetBucketReplication to return.
 	c.Document = n.Fragment()
 	if err := r.srv.objects.Configs.PutReplication(r.ctx, r.who, r.bucket, c); err != nil {
 		return nil, err

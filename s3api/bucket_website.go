@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
+// websiteElement returns the XML schema of the request body. filled is an element that must not be empty.
 func websiteElement() s3xml.Element {
 	return group("WebsiteConfiguration",
 		group("IndexDocument", leaf("Suffix")), group("ErrorDocument", required(filled("Key"))),

@@ -47,6 +47,7 @@ func (r *request) checksumHeader() (object.ChecksumSpec, error) {
 
 // invalidChecksum returns the error for a value that cannot be a checksum with alg.
 func (r *request) invalidChecksum(alg checksum.Algorithm, where string) error {
+	// This compatibility option reports a malformed checksum as a mismatch.
 	if r.srv.cfg.Dialect.MalformedChecksumDiffers {
 		return s3err.Newf(s3err.BadDigest, "The %v you specified did not match the calculated checksum.", alg)
 	}

@@ -31,6 +31,7 @@ func completeMultipartUpload(r *request) (*response, error) {
 		return nil, err
 	}
 	var doc s3xml.CompleteMultipartUpload
+	// anyDigest keeps the checksum headers, which describe the object, from being checked against the XML body.
 	err = r.readXML("CompleteMultipartUpload", r.srv.cfg.Limits.CompleteBody, anyDigest, &doc)
 	switch {
 	case err == nil && len(doc.Parts) == 0:
@@ -45,6 +46,7 @@ func completeMultipartUpload(r *request) (*response, error) {
 		return nil, err
 	}
 	location := r.location()
+	// If this is slow, withKeepAlive sends status 200 and whitespace until the result is ready.
 	return r.withKeepAlive(func() (*response, error) {
 		res, err := r.srv.objects.Uploads.CompleteUpload(r.ctx, r.who, in)
 		if err != nil {
@@ -136,6 +138,7 @@ func completeParts(in []s3xml.CompletedPart) ([]object.CompletePart, error) {
 func (r *request) location() string {
 	var b strings.Builder
 	b.WriteString(r.origin.Scheme() + "://" + r.host)
+	// hostBucket is empty for a path-style request.
 	if r.hostBucket == "" {
 		b.WriteString("/" + r.bucket)
 	}

@@ -35,6 +35,8 @@ func (f conditionKeys) Conditions() map[string][]string {
 			c[key] = []string{value}
 		}
 	}
+	// Requests through a VPC endpoint have no aws:SourceIp. In-process calls (r.caller != nil) add their own keys
+	// below.
 	if guest := r.origin.VPCClient(); guest != nil {
 		set("aws:sourcevpce", guest.Endpoint)
 		set("aws:sourcevpc", guest.VPC)
@@ -51,6 +53,7 @@ func (f conditionKeys) Conditions() map[string][]string {
 	if t := r.origin.TLS(); t != nil {
 		set("s3:tlsversion", tlsVersion(t.Version))
 	}
+	// byForm means a browser-based POST upload, whose form fields take the place of headers.
 	if r.op.auth != byForm {
 		set("s3:x-amz-content-sha256", r.header("x-amz-content-sha256"))
 	}
@@ -118,6 +121,8 @@ func (r *request) effective(name string) string {
 		}
 		return ""
 	case hdrTagging:
+		// The header has no effect in a form, which has its own tagging field, or in a copy that keeps the source's
+		// tags.
 		if r.op.auth == byForm || r.op.name == "CopyObject" && r.header("x-amz-tagging-directive") != "REPLACE" {
 			return ""
 		}

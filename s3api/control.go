@@ -145,6 +145,7 @@ func putAccountAccess(r *request) (*response, error) {
 
 // deleteAccountAccess handles DELETE /v20180820/configuration/publicAccessBlock
 func deleteAccountAccess(r *request) (*response, error) {
+	// A nil configuration deletes the setting.
 	if err := r.srv.objects.Configs.PutAccountPublicAccess(r.ctx, r.who, r.header(hdrAccountID), nil); err != nil {
 		return nil, err
 	}

@@ -52,6 +52,7 @@ func copyObject(r *request) (*response, error) {
 		return nil, err
 	}
 	in.Encryption = r.encryption()
+	// If this is slow, withKeepAlive sends status 200 and whitespace until the result is ready.
 	return r.withKeepAlive(func() (*response, error) {
 		res, err := r.srv.objects.Copy(r.ctx, r.who, in)
 		if err != nil {
@@ -63,6 +64,7 @@ func copyObject(r *request) (*response, error) {
 
 // copied returns the response to CopyObject and UploadPartCopy.
 func (r *request) copied(root string, in *object.CopyInput, res *object.CopyResult) *response {
+	// Remember the source for its bucket's access log and request metrics.
 	r.source.Store(&copiedFrom{bucket: in.SrcBucket, key: in.SrcKey, version: in.SrcVersionID, size: res.SrcSize})
 	x := s3xml.New(root, 512)
 	x.Time("LastModified", res.LastModified)
@@ -161,12 +163,14 @@ func (r *request) withoutAnnotations() (bool, error) {
 
 // sourceFailure replaces the names in an error by those of the source, if the error is about the source.
 func sourceFailure(err error, in *object.CopyInput) error {
+	// The source is a delete marker.
 	if e := markerFailure(err); e != nil {
 		return e.With("Key", in.SrcKey)
 	}
 	e := s3err.From(err)
 	switch e.Code {
 	case s3err.NoSuchKey, s3err.NoSuchVersion:
+		// Resource is the key that was not found, which may be the destination of a conditional copy.
 		if s3err.Resource(err) != in.Key || in.SrcKey == in.Key {
 			return e.With("Key", in.SrcKey)
 		}

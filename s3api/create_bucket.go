@@ -70,6 +70,7 @@ func (r *request) checkReservedName() error {
 // if buckets have host names (LocalStack's test_create_bucket_head_bucket, recorded at Amazon).
 func (r *request) bucketLocation(region string) string {
 	host := r.host
+	// hostBucket is empty for a path-style request.
 	if r.hostBucket == "" {
 		host = r.bucket + "." + host
 	}
@@ -186,9 +187,11 @@ func getBucketLocation(r *request) (*response, error) {
 // checkExpectedOwner returns an error if the bucket belongs to another account than the header names.
 func (s *Server) checkExpectedOwner(r *request, bucket, header string) error {
 	want := r.header(header)
+	// Skip unimplemented operations, which have no handler, and CreateBucket, whose bucket has no owner yet.
 	if want == "" || bucket == "" || r.op.handler == nil || r.op.name == "CreateBucket" {
 		return nil
 	}
+	// This compatibility option also accepts the owner's canonical ID.
 	anyID := s.cfg.Dialect.ExpectedOwnerAnyID
 	if !anyID && (len(want) != 12 || strings.Trim(want, "0123456789") != "") {
 		return s3err.Newf(s3err.InvalidBucketOwner,

@@ -43,6 +43,7 @@ func createMultipartUpload(r *request) (*response, error) {
 	x.Text("Key", r.key)
 	x.Text("UploadId", up.UploadID)
 	resp := r.ok()
+	// Return the checksum settings only if the client chose an algorithm.
 	if alg != 0 {
 		resp.set("x-amz-checksum-algorithm", up.ChecksumAlgorithm.String())
 		resp.set(hdrChecksumType, up.ChecksumType.String())

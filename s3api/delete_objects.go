@@ -26,6 +26,7 @@ func deleteObjects(r *request) (*response, error) {
 	if len(in.Objects) == 0 || len(in.Objects) > object.MaxDeleteKeys {
 		return nil, s3err.New(s3err.MalformedXML)
 	}
+	// The audit log records the keys.
 	r.toDelete = in.Objects
 	owner, err := r.srv.objects.Buckets.Owner(r.ctx, r.bucket)
 	if err != nil {
@@ -63,6 +64,7 @@ func deleteObjects(r *request) (*response, error) {
 func refusalOfAll(outcomes []deletion, ownAccount bool) (refusal error) {
 	for _, d := range outcomes {
 		switch denial := iam.DenialOf(d.err); {
+		// A key was deleted, or a policy statement matched a caller in the owner's account: report each key separately.
 		case d.err == nil, denial != nil && ownAccount && len(denial.Statements) > 0:
 			return nil
 		case denial != nil, !ownAccount && (d.malformed || errs.ReasonOf(d.err) == iam.SlowDown):
@@ -127,6 +129,7 @@ func (r *request) deleted(x *s3xml.Doc, o *s3xml.DeleteObject, d deletion, quiet
 		}
 		if e.Cause != nil && e.Status != http.StatusForbidden {
 			r.srv.log.Error("delete", "req", r.id, "bucket", r.bucket, "key", o.Key, "err", e.Cause)
+			// The response is still 200, so pass the failure to the observer separately.
 			r.partErr = e.Cause
 		}
 		x.Open("Error")

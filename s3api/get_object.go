@@ -23,6 +23,7 @@ func getObject(r *request) (*response, error) {
 	}
 	res, err := r.read(r.srv.objects.Get, &in)
 	if err != nil {
+		// orSOSAPI may substitute a generated document of Veeam's Smart Object Storage API.
 		return r.orSOSAPI(r.readFailure(err))
 	}
 	resp := r.describe(res, &in)
@@ -51,6 +52,7 @@ type reader func(context.Context, iam.Principal, *object.GetInput) (*object.GetR
 // ignored, and the response has the whole object.
 func (r *request) read(f reader, in *object.GetInput) (*object.GetResult, error) {
 	v := r.header("If-Range")
+	// If-Range is implemented with If-Match or If-Unmodified-Since, so it is ignored if the client sent either.
 	if v == "" || in.Range.Kind == object.RangeNone || len(in.Conditions.IfMatch) > 0 ||
 		!in.Conditions.IfUnmodifiedSince.IsZero() {
 		return f(r.ctx, r.who, in)
@@ -130,6 +132,7 @@ func parsePartNumber(v string) (int, error) {
 func (r *request) describe(res *object.GetResult, in *object.GetInput) *response {
 	resp := r.ok()
 	h := &res.Headers
+	// These are for the access log.
 	r.size, r.version = res.Size, res.VersionID
 	resp.set("Last-Modified", httpTime(res.LastModified))
 	resp.set("ETag", quoted(res.ETag))
@@ -160,6 +163,7 @@ func (r *request) describe(res *object.GetResult, in *object.GetInput) *response
 	resp.setEncryption(&res.Encryption)
 	if res.StorageClass != "STANDARD" {
 		resp.set("x-amz-storage-class", res.StorageClass)
+		// Billing uses readClass for retrieval charges.
 		r.readClass = res.StorageClass
 	}
 	if in.PartNumber > 0 && res.PartsCount > 0 {
@@ -169,6 +173,7 @@ func (r *request) describe(res *object.GetResult, in *object.GetInput) *response
 		resp.set("x-amz-tagging-count", strconv.Itoa(len(res.Tags)))
 	}
 	if len(res.Checksums) > 0 && r.checksumMode() {
+		// true also sends x-amz-checksum-type.
 		resp.setChecksums(res.Checksums, true)
 	}
 	resp.setMetadata(res.Metadata)

@@ -41,6 +41,7 @@ func getObjectAttributes(r *request) (*response, error) {
 		x.Open("Checksum")
 		for _, c := range o.Checksums {
 			value := c.Value
+			// Drop the "-N" part count of a composite checksum, unless a compatibility option keeps it.
 			if !r.srv.cfg.Dialect.AttributesCountParts {
 				value, _, _ = strings.Cut(value, "-")
 			}

@@ -35,6 +35,7 @@ func getPart(r *request) (*response, error) {
 		return nil, r.readFailure(err)
 	}
 	resp := r.ok()
+	// These are for the access log.
 	r.size, r.version = res.Size, res.VersionID
 	if res.Partial {
 		resp.status = http.StatusPartialContent
@@ -53,6 +54,7 @@ func getPart(r *request) (*response, error) {
 	resp.setEncryption(&res.Encryption)
 	if res.StorageClass != "STANDARD" {
 		resp.set("x-amz-storage-class", res.StorageClass)
+		// Billing uses readClass for retrieval charges.
 		r.readClass = res.StorageClass
 	}
 	if r.checksumMode() {

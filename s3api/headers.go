@@ -120,6 +120,7 @@ func parseTagging(v string) ([]tagging.Tag, error) {
 		return nil, nil
 	}
 	q, ok := parseQuery(v)
+	// parseQuery fails if there are too many parameters.
 	if !ok {
 		return nil, s3err.Newf(s3err.InvalidTag, "Object tag count cannot be greater than %d", tagging.MaxOfObject)
 	}
@@ -146,6 +147,7 @@ func (r *request) writeConditions() (object.WriteConditions, error) {
 		IfMatch: bareETag(r.header("If-Match")), IfNoneMatch: bareETag(r.header("If-None-Match")),
 	}
 	refuse := func(header, why string) error { return s3err.Header(header).With("additionalMessage", why) }
+	// This compatibility option also allows "If-Match: *" and If-None-Match with an ETag.
 	byETag := r.srv.cfg.Dialect.WriteConditionsByETag
 	switch {
 	case c.IfNoneMatch != "" && c.IfMatch != "":

@@ -21,14 +21,17 @@ func (r *request) checkIntendedOperation() error {
 		return nil
 	}
 	for _, p := range r.query {
+		// Some AWS SDKs name the operation in the x-id parameter.
 		otherID := p.Name == "x-id" && p.Value != "" && p.Value != r.op.name
 		switch {
 		case otherID && r.srv.routes.named[p.Value] != nil:
 			return s3err.Newf(s3err.InvalidRequest, "The parameter x-id names %s, but the request would run as %s. %s",
 				p.Value, r.op.name, addressingAdvice)
+		// A misrouted read changes nothing, so the remaining checks apply only to writes.
 		case !r.isWrite():
 		case otherID:
 			return s3err.Newf(s3err.NotImplemented, "The operation %q is not implemented", errs.Clip(p.Value))
+		// An unknown parameter without a value is taken for a subresource.
 		case p.Value == "" && !r.srv.routes.knowsParam(p.Name) && !r.op.usesParam(p.Name):
 			return s3err.Newf(s3err.NotImplemented, "The subresource %q is not implemented", errs.Clip(p.Name))
 		}

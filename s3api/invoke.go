@@ -27,6 +27,7 @@ const maxInvokedBody = 8 << 20
 // request takes the same path as a client's.
 func (s *Server) Invoke(ctx context.Context, caller awshttp.Caller, action string, input any) (any, error) {
 	op := s.routes.named[action]
+	// POST form uploads and CORS preflight requests cannot be invoked.
 	if op == nil || op.auth != byRequest {
 		return nil, &awshttp.Failure{Status: 400, Code: "InvalidAction", Message: "S3 does not support this action."}
 	}
@@ -59,6 +60,7 @@ func (r *request) invoke(op *operation, in *awshttp.S3Input) (_ *response, err e
 	maps.Copy(headers, in.Headers)
 	r.fctx.Request.SetBodyStream(strings.NewReader(in.Body), len(in.Body))
 	path := "/" + url.PathEscape(in.Bucket) + "/" + url.PathEscape(in.Key)
+	// S3 Control operations name the bucket by an ARN in the path.
 	if op.level == onControl {
 		r.target = target{rawPath: controlPrefix + "tags/" + url.PathEscape(bucketARN(in.Bucket)), control: true}
 		headers[hdrAccountID] = r.who.AccountID

@@ -73,6 +73,7 @@ func (b *slowBody) Read(p []byte) (int, error) {
 				b.r.failure = b.r.explain(o.err)
 				b.rest = b.r.failure.AppendElement(nil, b.r.id, b.r.srv.ids.hostID)
 			} else {
+				// The XML declaration was already sent, before the whitespace.
 				b.rest = bytes.TrimPrefix(o.resp.xml, []byte(s3xml.Header))
 			}
 		case <-b.beat.C:

@@ -28,6 +28,7 @@ func (r *request) newListing(root string, size int) *s3xml.Doc {
 		b = &listBuffer{pool: &r.srv.listings}
 	}
 	b.memory = slices.Grow(b.memory, size)
+	// r.out is the response that r.ok returns. Sending it returns b to the pool.
 	r.out.listing = b
 	return s3xml.NewBuffer(b.memory, root)
 }

@@ -86,6 +86,7 @@ func (r *request) listedVersion(x *s3xml.Doc, e *object.VersionEntry, urlEncoded
 	if !e.DeleteMarker {
 		x.Text("StorageClass", e.StorageClass)
 		writeRestore(x, e.Restore)
+		// metadata=true is a MinIO extension that adds user metadata and tags to each entry.
 		if r.listsMetadata() {
 			err = r.writeListedMetadata(x, e.Key, e.VersionID, e.ETag)
 		}

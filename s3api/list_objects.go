@@ -30,6 +30,7 @@ func listObjects(r *request) (*response, error) {
 	}
 	x := r.newListing("ListBucketResult", listSize(page))
 	x.Text("Name", r.bucket)
+	// Dialect holds configured deviations from Amazon. This one leaves the prefix unencoded.
 	x.Name("Prefix", in.Prefix, urlEncoded && !r.srv.cfg.Dialect.ListPrefixPlain)
 	x.Name("Marker", in.StartAfter, urlEncoded)
 	// Without a delimiter clients use the last key as the marker.
@@ -37,6 +38,7 @@ func listObjects(r *request) (*response, error) {
 		x.Name("NextMarker", page.Next, urlEncoded)
 	}
 	x.Int("MaxKeys", int64(in.MaxKeys))
+	// Version 1 always includes the owners.
 	err = r.finishList(x, in, page, urlEncoded, true)
 	page.Release()
 	if err != nil {
@@ -112,6 +114,7 @@ func (r *request) listInput() (*object.ListInput, bool, error) {
 	if err != nil {
 		return nil, false, err
 	}
+	// MinIO's metadata=true extension costs a read for each entry, so its pages are smaller.
 	if r.listsMetadata() {
 		n = min(n, maxListedMetadata)
 	}

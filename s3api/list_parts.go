@@ -70,6 +70,7 @@ func partChecksums(x *s3xml.Doc, sums []object.Checksum) {
 
 // abortMultipartUpload handles DELETE /bucket/key?uploadId=
 func abortMultipartUpload(r *request) (*response, error) {
+	// The zero time makes the abort unconditional.
 	var initiated time.Time
 	if v := r.header("x-amz-if-match-initiated-time"); v != "" {
 		t, ok := parseTime(v)

@@ -13,13 +13,15 @@ import (
 // meter counts a request for billing. Deletes are free, as on AWS. So are rejected requests, so that an unauthorized
 // client cannot run up the bill of a private bucket.
 func (r *request) meter(e *awshttp.Event) {
-	// Website error documents and Select records are sent even with an error.
+	// Website error documents and Select records are sent even with an error. responded is nonzero if a body was
+	// streamed, and selected is set by a Select query.
 	served := e.Status < http.StatusBadRequest && e.Code == "" || r.responded != 0 || r.selected != nil
 	billed := served || e.Status == http.StatusNotModified || e.Code == "NoSuchKey"
 	free := e.Method == http.MethodDelete || e.Method == http.MethodOptions || e.Operation == "DeleteObjects"
 	if r.srv.tally == nil || !billed || free || e.Status >= http.StatusInternalServerError {
 		return
 	}
+	// A request without a bucket is billed to the caller's account.
 	payer := rows.Metered(e.Account, "")
 	if e.Bucket != "" {
 		payer = r.srv.objects.Configs.PayerOf(r.ctx, e.Bucket, e.Account)
@@ -45,6 +47,7 @@ func (r *request) meter(e *awshttp.Event) {
 // meterRestore counts the retrieval of an archived version, and its readable copy.
 func (r *request) meterRestore(res *object.RestoreResult) {
 	payer := r.srv.objects.Configs.PayerOf(r.ctx, r.bucket, r.who.AccountID)
+	// Extending an existing restore retrieves nothing.
 	if !res.Already {
 		r.srv.tally.Add(payer, storageclass.RetrievalType(res.StorageClass), res.Size)
 	}

@@ -22,6 +22,8 @@ type configList struct {
 	check func(r *request, n *s3xml.Node) error
 }
 
+// leaf, required, many, filled and group build XML schemas. A leaf holds text, limited to enum if that is given; filled
+// holds text that must not be empty.
 func leaf(name string, enum ...string) s3xml.Element { return s3xml.Element{Name: name, Enum: enum} }
 
 func required(e s3xml.Element) s3xml.Element { e.Must = true; return e }
@@ -158,6 +160,7 @@ func checkFilter(f *s3xml.Node) error {
 	if f != nil && (len(f.Children) > 1 || f.Child("And") != nil && len(f.Child("And").Children) < 2) {
 		return s3err.New(s3err.MalformedXML)
 	}
+	// f may be nil: Node's methods treat that as an empty element.
 	for _, t := range append(f.All("Tag"), f.Child("And").All("Tag")...) {
 		if err := (tagging.Tag{Key: t.Text("Key"), Value: t.Text("Value")}).CheckInFilter(); err != nil {
 			return err

@@ -69,6 +69,7 @@ func refuseEventHold(header, value string) error {
 	case header == hdrEventHold && value != "ON":
 		return s3err.Argument(hdrEventHold, value, "Event hold must be either of 'ON' or 'OFF'")
 	}
+	// s3err.Header reports the header as not implemented.
 	return s3err.Header(header)
 }
 
@@ -158,6 +159,7 @@ func putObjectLockConfiguration(r *request) (*response, error) {
 		if d != nil && d.EventHold != nil {
 			return nil, s3err.Newf(s3err.NotImplemented, "Event holds are not implemented")
 		}
+		// Exactly one of Days and Years must be given.
 		if d == nil || (d.Days == nil) == (d.Years == nil) {
 			return nil, s3err.New(s3err.MalformedXML)
 		}

@@ -37,6 +37,7 @@ func (r *request) finish() {
 		Principal: &r.who,
 		Input:     auditInput{r},
 	}
+	// S3 Control requests name their bucket by an ARN.
 	if r.control {
 		e.Bucket, _ = r.bucketInARN() // empty for a request about the account
 	}
@@ -44,6 +45,7 @@ func (r *request) finish() {
 		e.Code, e.Message = string(r.failure.Code), r.failure.Message
 		e.Err = r.failure.Cause
 	}
+	// meter counts the request for billing. monitor feeds the bucket's access log and request metrics.
 	r.meter(e)
 	r.srv.observer.Observe(e)
 	r.monitor()

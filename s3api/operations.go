@@ -141,6 +141,7 @@ func (r *request) checkParams() error {
 // subResource returns the sub-resource in the query. A part of an upload has two additional parameters. Other
 // combinations are refused, because it would not be clear which operation the client meant.
 func (s *Server) subResource(r *request) (string, error) {
+	// The levels above onObject belong to S3 Control, which has no sub-resources.
 	if r.level() > onObject || r.method == http.MethodOptions {
 		// a preflight request can precede a request for any sub-resource
 		return "", nil
@@ -152,6 +153,8 @@ func (s *Server) subResource(r *request) (string, error) {
 			number = true
 		case name == "uploadId":
 			upload = true
+		// Ignore repeats and ordinary parameters. list-type counts only with the value 2, and yields to any other
+		// sub-resource.
 		case name == sub || !s.routes.known[name], name == "list-type" && (sub != "" || r.query[i].Value != "2"):
 		default:
 			several = several || sub != "" && sub != "list-type"
@@ -160,6 +163,7 @@ func (s *Server) subResource(r *request) (string, error) {
 	}
 	alone := sub == "" || sub == "list-type"
 	switch {
+	// partNumber and uploadId combine with no sub-resource except ?part.
 	case several, !alone && sub != "part" && (number || upload):
 		return "", s.conflicting(r)
 	case number && !upload && r.level() == onBucket:
@@ -204,6 +208,7 @@ func (s *Server) route(r *request) error {
 		r.op = op
 		return r.checkParams()
 	}
+	// Keep the sub-resource for the error's ResourceType and the access log.
 	r.op = &operation{name: "Unknown", sub: strings.Clone(sub)}
 	return s.routes.noRouteError(at, sub)
 }

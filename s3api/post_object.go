@@ -43,12 +43,14 @@ func postObject(r *request) (*response, error) {
 		return nil, err
 	}
 	policy, err := r.authenticateForm(form)
+	// A form waits for its concurrency slot only now, because the caller was unknown before.
 	if err := cmp.Or(r.awaitSlot(), err); err != nil {
 		return nil, err
 	}
 	if err := r.acceptsCharges(func(name string) string { return form.fields[name] }); err != nil {
 		return nil, err
 	}
+	// Release the reservation that openForm made for reading the fields.
 	httpd.Release(r.fctx)
 	if r.who.Anonymous {
 		if err := r.reserveMemory(uploadMemory, 0); err != nil {
@@ -108,6 +110,7 @@ func (r *request) openForm() (*upload, *postForm, error) {
 			return nil, nil, s3err.New(s3err.MalformedPOSTRequest)
 		}
 		if name == "file" {
+			// The budget covers only the fields before the file.
 			budget.left = math.MaxInt64
 			form.filename = part.FileName()
 			form.file = part
@@ -234,6 +237,7 @@ func (r *request) formInput(form *postForm) (*object.PutInput, error) {
 	case !validKeyText(key):
 		return nil, s3err.New(s3err.InvalidURI).With("URI", key)
 	}
+	// Size is -1 because a form does not announce the length of its file.
 	in := &object.PutInput{
 		Bucket: r.bucket, Key: key, Size: -1,
 		Headers: object.Headers{

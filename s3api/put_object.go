@@ -51,11 +51,13 @@ func putObject(r *request) (*response, error) {
 	if err != nil {
 		return nil, up.explain(err)
 	}
+	// Log and bill the object's size, without any aws-chunked framing.
 	r.bytesIn, r.version = res.Size, res.VersionID
 	resp := r.ok()
 	resp.set("ETag", quoted(res.ETag))
 	resp.setNewVersionID(res.VersionID)
 	resp.setExpiry(res.Expires)
+	// true also sends x-amz-checksum-type.
 	resp.setChecksums(res.Checksums, true)
 	resp.setEncryption(&res.Encryption)
 	return resp, nil
@@ -64,6 +66,7 @@ func putObject(r *request) (*response, error) {
 // objectOptions returns the access control list in the headers. It returns an error if the request asks for options
 // that this server does not support. Storing the object without them would be worse.
 func (r *request) objectOptions() (object.ACLInput, error) {
+	// lists is set if the request has an ACL header.
 	lists := false
 	for i := range r.headers {
 		name := r.headers[i].Name
@@ -73,6 +76,7 @@ func (r *request) objectOptions() (object.ACLInput, error) {
 		value := r.headers[i].Value
 		switch strings.ToLower(name) {
 		case "x-amz-write-offset-bytes":
+			// s3err.Header reports the header as not implemented.
 			return object.ACLInput{}, s3err.Header("x-amz-write-offset-bytes")
 		case hdrEventHold, hdrEventHoldDays, hdrEventHoldYears:
 			if err := refuseEventHold(strings.ToLower(name), value); err != nil {

@@ -99,6 +99,7 @@ func (s *Server) receive(fctx *fasthttp.RequestCtx) (*request, error) {
 	if r.query, ok = parseQuery(r.rawQuery); !ok {
 		return r, s3err.Newf(s3err.InvalidURI, "The query has too many parameters.")
 	}
+	// If the host is a website endpoint, website fills in r.
 	if s.website(r, path) {
 		return r, nil
 	}
@@ -107,6 +108,7 @@ func (s *Server) receive(fctx *fasthttp.RequestCtx) (*request, error) {
 		return r, nil
 	}
 	var err error
+	// Eucalyptus clients put a service prefix before the bucket.
 	service, path := r.cutServicePath(path)
 	r.target, err = parseTarget(r.bucketInHost(), path)
 	r.servicePath = service

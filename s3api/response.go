@@ -109,6 +109,7 @@ func (r *request) respond(resp *response, err error) {
 	}
 	switch {
 	case resp.slow != nil:
+		// A short delay avoids a race in the AWS SDK for Go. -1 means that the size is unknown.
 		r.delayResponse(-1)
 		h.SetContentType(cmp.Or(resp.slowType, xmlType))
 		r.fctx.Response.SetBodyStream(&trackedBody{r: r, slow: resp.slow}, -1)
@@ -183,6 +184,7 @@ func mustClose(e *s3err.Error) bool {
 
 // explain converts an error to an S3 error, and adds details from the request.
 func (r *request) explain(err error) *s3err.Error {
+	// The request found a delete marker.
 	if e := markerFailure(err); e != nil {
 		if e.Code == s3err.NoSuchKey {
 			return e.With("Key", r.key)
@@ -260,6 +262,7 @@ func (t *trackedBody) WriteTo(w io.Writer) (n int64, err error) {
 	if t.body == nil {
 		// fasthttp sends this body with chunked encoding and calls Read. This code is only a fallback in case fasthttp
 		// changes.
+		// The wrapper hides WriteTo, which io.Copy would call again.
 		return io.Copy(w, struct{ io.Reader }{t})
 	}
 	t.to = clientWriter{w: w}

@@ -31,6 +31,7 @@ func restoreObject(r *request) (*response, error) {
 	switch {
 	case in.Days == nil:
 		return nil, s3err.New(s3err.MalformedXML)
+	// The upper bound is 2^30 seconds, about 34 years.
 	case *in.Days < 1 || *in.Days > 1<<30/86400:
 		return nil, s3err.Argument("Days", strconv.Itoa(*in.Days), "restoration days should be at least 1")
 	}
@@ -43,6 +44,7 @@ func restoreObject(r *request) (*response, error) {
 	}
 	r.meterRestore(res)
 	resp := r.ok()
+	// S3 returns 202 for a new restore, and 200 if the object is already restored.
 	if !res.Already {
 		resp.status = http.StatusAccepted
 	}

@@ -64,6 +64,7 @@ func permissionTable() map[string]permissions {
 			"x-amz-storage-class", "x-amz-website-redirect-location",
 		}
 
+		// A write with If-Match reveals the object's ETag, so it also needs read permission.
 		compares  = []extraAction{{"s3:GetObject", hdrIfMatch}}
 		copies    = []extraAction{{"s3:GetObject", ""}}
 		bypasses  = []extraAction{{"s3:BypassGovernanceRetention", "x-amz-bypass-governance-retention"}}
@@ -107,6 +108,7 @@ func permissionTable() map[string]permissions {
 		"PutObject": {action: "s3:PutObject", extraActions: slices.Concat(describes, compares, replicates),
 			creates: "true",
 			headers: slices.Concat(acl, stored, ifs)},
+		// Forms accept only a canned ACL, which is acl[0].
 		"PostObject": {action: "s3:PutObject", extraActions: describes, creates: "true",
 			headers: slices.Concat(acl[:1], stored)},
 		"CopyObject": {action: "s3:PutObject", extraActions: slices.Concat(copies, describes, compares),

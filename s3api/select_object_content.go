@@ -38,6 +38,7 @@ func selectObjectContent(r *request) (*response, error) {
 			return nil, err
 		}
 	}
+	// place is a concurrency slot. The runner calls its pause method to let other queries run.
 	place, err := r.srv.selects.enter(r.who.AccountID)
 	if err != nil {
 		return nil, err
@@ -79,6 +80,7 @@ func badSelect(code, message string) error {
 
 // selectForms returns the formats of the object and of the result.
 func selectForms(doc *s3xml.SelectObjectContentRequest) (in s3select.Input, out s3select.Output, err error) {
+	// LastStart is the last offset at which a record may begin; -1 means no limit.
 	in.LastStart = -1
 	if doc.ExpressionType != "SQL" {
 		return in, out, badSelect("InvalidExpressionType",
@@ -163,6 +165,7 @@ func (r *request) scanRange(doc *s3xml.SelectObjectContentRequest, in *s3select.
 	if start >= info.Size {
 		return badSelect("InvalidScanRange", "The scan range is beyond the end of the object.")
 	}
+	// Fail if the object is replaced after its size was read.
 	get.Conditions.IfMatch = []string{info.ETag}
 	if start > 0 {
 		if in.CSV != nil && strings.EqualFold(in.CSV.Header, "USE") {

@@ -39,7 +39,7 @@ type selectSlot struct {
 	once      sync.Once
 }
 
-// enter returns a slot for a query. If there is none, it returns an error. The caller must call leave.
+// enter returns a slot for a query. If there is none, it returns an error. The caller must call release.
 func (s *selects) enter(account string) (*selectSlot, error) {
 	anonymous := account == throttle.Anonymous
 	busy := &s3err.Error{

@@ -35,6 +35,7 @@ type selectStream struct {
 
 // begin runs the query until there are records to send. It returns an error if the query fails before that.
 func (s *selectStream) begin() error {
+	// Billing and request metrics look at the stream when the request ends.
 	s.r.selected = s
 	err := s.collect()
 	if err != nil && !errors.Is(err, io.EOF) && len(s.records) == 0 {
@@ -54,6 +55,7 @@ func (s *selectStream) collect() (err error) {
 	defer s.slot.end()
 	until := time.Now().Add(selectBeat)
 	for len(s.records) < selectBatch {
+		// paused is set at the runner's periodic checkpoints, which saves reading the clock for every record.
 		if s.slot.paused && time.Now().After(until) {
 			return nil
 		}
@@ -78,6 +80,7 @@ func (s *selectStream) send(err error) {
 	s.returned += int64(len(s.records))
 	switch {
 	case err == nil && len(s.records) == 0:
+		// Cont is the event stream's keep-alive message.
 		b = s.event(b, "Cont", nil)
 	case errors.Is(err, io.EOF):
 		b = s.event(b, "Stats", s.statsXML("Stats"))

@@ -186,6 +186,7 @@ func (s *Server) Expect(fctx *fasthttp.RequestCtx) int {
 func (s *Server) handle(fctx *fasthttp.RequestCtx) {
 	s.withRecover(fctx, func() *request {
 		var err error
+		// If the client waited for "100 Continue", Expect has already admitted and stored the request.
 		r, admitted := fctx.UserValue(userKey).(*request)
 		if !admitted {
 			if r, err = s.admit(fctx); err != nil {
@@ -194,6 +195,7 @@ func (s *Server) handle(fctx *fasthttp.RequestCtx) {
 			}
 		}
 		resp, err := s.serve(r)
+		// Reserve memory for the response. A write has already taken effect, so it is never refused here.
 		if err == nil && !r.isWrite() && !httpd.Reserve(fctx, len(resp.xml), true) {
 			resp.xml, err = nil, s3err.New(s3err.SlowDown)
 		}
@@ -230,6 +232,7 @@ func (s *Server) admit(fctx *fasthttp.RequestCtx) (*request, error) {
 	if err == nil && r.op.auth == byForm {
 		return r, nil // the handler authenticates the caller from the form
 	}
+	// Requests that failed authentication pass admission control too.
 	return r, cmp.Or(r.awaitSlot(), err)
 }
 
@@ -304,6 +307,7 @@ func (s *Server) serve(r *request) (*response, error) {
 		r.filters = r.matchFilters(r.bucket, r.key, r.query.get("versionId"))
 	}
 	resp, err := r.op.handler(r)
+	// r.document is set once an XML or JSON body has been read completely.
 	if err != nil && r.document {
 		err = s.orNoBucket(r, err)
 	}
@@ -317,6 +321,7 @@ func (s *Server) serve(r *request) (*response, error) {
 // principal may list its parts. Amazon checks the upload first (faiscadev/fakecloud).
 func (s *Server) orNoUpload(r *request, err error) error {
 	var e *s3err.Error
+	// Replace only InvalidArgument and, unless a compatibility option keeps it, MalformedXML.
 	if !errors.As(err, &e) ||
 		e.Code != s3err.InvalidArgument && (e.Code != s3err.MalformedXML || s.cfg.Dialect.EmptyCompletionMalformed) {
 		return err

@@ -25,6 +25,7 @@ func tagList(in []s3xml.Tag) ([]tagging.Tag, error) {
 
 func (r *request) readTagging() ([]tagging.Tag, error) {
 	var in s3xml.Tagging
+	// mustDigest requires Content-MD5, a checksum or a signed payload hash.
 	if err := r.readXML("Tagging", r.srv.cfg.Limits.XMLBody, mustDigest, &in); err != nil {
 		return nil, err
 	}

@@ -29,6 +29,7 @@ const (
 	onService level = iota
 	onBucket
 	onObject
+	// onControl and onAccount belong to S3 Control: resource tags, and the account's public access block.
 	onControl
 	onAccount
 	levels
@@ -95,6 +96,7 @@ func (r *request) cutServicePath(path string) (service, rest string) {
 		return "", path
 	}
 	_, presigned := r.query.lookup("AWSAccessKeyId")
+	// Keep the path unless the request is both signed with Version 2 and path-style.
 	if !presigned && !strings.HasPrefix(r.header("Authorization"), "AWS ") ||
 		r.bucketInHost() != "" {
 		return "", path
@@ -118,6 +120,7 @@ func (r *request) maySignServicePath() bool {
 // upper-case letters, underscores and 255 characters.
 func (r *request) couldBeBucket() bool {
 	name := r.bucket
+	// Clients of multi-tenant servers may write tenant:bucket.
 	if tenant, rest, named := strings.Cut(name, ":"); named && tenant != "" && r.srv.cfg.Dialect.NoTenantNamed {
 		name = rest
 	}

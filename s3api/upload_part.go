@@ -12,6 +12,7 @@ func uploadPart(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
+	// key is the SSE-C key, or nil.
 	key, err := r.customerKey(customerPrefix)
 	if err != nil {
 		return nil, err
@@ -28,6 +29,7 @@ func uploadPart(r *request) (*response, error) {
 	if err != nil {
 		return nil, up.explain(err)
 	}
+	// Log the part's size, without any aws-chunked framing.
 	r.bytesIn = res.Size
 	resp := r.ok()
 	resp.set("ETag", quoted(res.ETag))
@@ -59,6 +61,7 @@ func uploadPartCopy(r *request) (*response, error) {
 					"zero-based offsets of the first and last bytes to copy")
 		}
 	}
+	// If this is slow, withKeepAlive sends status 200 and whitespace until the result is ready.
 	return r.withKeepAlive(func() (*response, error) {
 		res, err := r.srv.objects.Uploads.UploadPartCopy(r.ctx, r.who, in)
 		if err != nil {

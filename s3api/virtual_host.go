@@ -45,6 +45,7 @@ func (s *Server) mayBeLocalAlias(host, bucket string) bool {
 		return false
 	}
 	_, err := s.objects.Buckets.Owner(s.ctx, bucket)
+	// A server-side failure does not show that the bucket is missing.
 	return err != nil && !errs.OfServer(err)
 }
 
@@ -135,6 +136,7 @@ func (r *request) adviseDomain(e *s3err.Error) *s3err.Error {
 			errs.Clip(hostname(r.host)))
 	case e.Code == s3err.MethodNotAllowed && r.level() == onService && r.isWrite():
 		advice = addressingAdvice
+	// Only a missing or invalid bucket, or a wrong method on the service or a bucket, gets the advice below.
 	case e.Code != s3err.NoSuchBucket && e.Code != s3err.InvalidBucketName &&
 		(e.Code != s3err.MethodNotAllowed || r.level() > onBucket):
 		return e

@@ -86,6 +86,7 @@ func (r *request) serveWebsite() (*response, error) {
 	if !validKeyText(key) {
 		return r.errorPage(s3err.New(s3err.InvalidURI).With("URI", strings.ToValidUTF8(r.rawPath, "\uFFFD")), nil), nil
 	}
+	// Requester Pays buckets allow no anonymous access.
 	if owner, pays := r.srv.objects.Configs.RequesterPays(r.ctx, r.bucket); pays && owner != "" {
 		return r.websiteError(w, key, s3err.New(s3err.AccessDenied)), nil
 	}
@@ -94,6 +95,7 @@ func (r *request) serveWebsite() (*response, error) {
 		return resp, nil
 	}
 	e := r.explainKey(err, key)
+	// Redirect /dir to /dir/ if that has an index document. key == r.key means that no index suffix was appended.
 	if (e.Status == http.StatusNotFound || e.Status == http.StatusForbidden) && key == r.key &&
 		r.hasIndexDocument(key+"/"+w.Index) {
 		resp := r.ok()

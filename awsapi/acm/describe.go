@@ -42,7 +42,8 @@ func (c *call) describe(cert *balancer.Certificate) (*model.CertificateDetail, e
 	domain := cmp.Or(leaf.Subject.CommonName, cmp.Or(leaf.DNSNames...))
 	d := &model.CertificateDetail{
 		CertificateArn: new(c.ImportedARN(cert.ID)), DomainName: &domain, SubjectAlternativeNames: leaf.DNSNames,
-		Subject:   new(leaf.Subject.String()),
+		Subject: new(leaf.Subject.String()),
+		// The issuer's first organization, or else its common name.
 		Issuer:    new(cmp.Or(append(leaf.Issuer.Organization, leaf.Issuer.CommonName)...)),
 		Serial:    new(strings.ReplaceAll(fmt.Sprintf("% x", leaf.SerialNumber.Bytes()), " ", ":")),
 		CreatedAt: awsjson.Seconds(cert.Created), ImportedAt: awsjson.Seconds(cert.Imported),
@@ -70,6 +71,7 @@ func (c *call) describe(cert *balancer.Certificate) (*model.CertificateDetail, e
 			Name: new(extendedUsages[min(int(usage), len(extendedUsages)-1)]), OID: new(usage.OID().String()),
 		})
 	}
+	// A certificate's users are the load balancers that serve it.
 	users, err := c.Users(cert.ID)
 	for _, id := range users {
 		d.InUseBy = append(d.InUseBy, c.BalancerARN(id))
@@ -122,6 +124,7 @@ func listCertificates(
 		if err != nil {
 			return err
 		}
+		// Imported certificates are neither exportable nor managed, so those two filters match nothing.
 		if s := summarize(d); matchesFilter(in.CertificateStatuses, *s.Status) &&
 			matchesFilter(f.KeyTypes, *s.KeyAlgorithm) &&
 			matchesFilter(f.KeyUsage, s.KeyUsages...) && matchesFilter(f.ExtendedKeyUsage, s.ExtendedKeyUsages...) &&

@@ -104,6 +104,7 @@ func encodeTags(list []tags.Tag) []model.Tag {
 func (c *call) find(arn string, given []model.Tag) (err error) {
 	keys := tags.OfRequest(decodeTags(given))
 	keys["acm:certificatekeypairorigin"] = []string{"CUSTOMER_PROVIDED"} // all certificates are imported
+	// A lookup error is returned last, so that permission is required even for a missing certificate.
 	c.cert, err = c.Certificate(arn)
 	tags.AddResource(keys, opt.Value(c.cert).Tags.Sorted())
 	c.Require(iam.Request{Resource: arn, Context: keys})
@@ -114,6 +115,7 @@ func (c *call) find(arn string, given []model.Tag) (err error) {
 }
 
 func onAccount[In any](c *call, _ *In) error {
+	// An empty request stands for the current action, with no specific resource.
 	c.Require(iam.Request{})
 	return nil
 }
@@ -131,6 +133,7 @@ func findUntagged(c *call, in *model.RemoveTagsFromCertificateRequest) error {
 }
 
 func findImported(c *call, in *model.ImportCertificateRequest) error {
+	// An ARN means a re-import into an existing certificate.
 	if in.CertificateArn != "" {
 		return c.find(in.CertificateArn, nil)
 	}
@@ -186,6 +189,7 @@ func listTags(c *call, _ *model.ListTagsForCertificateRequest, out *model.ListTa
 	return nil
 }
 
+// tagAction translates a Resource Groups Tagging API change into an ACM action and its input.
 func tagAction(change awshttp.TagChange) (string, any) {
 	arn := change.Resource.String()
 	if len(change.Add) > 0 {

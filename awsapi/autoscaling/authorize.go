@@ -40,6 +40,7 @@ func onAccount[In any](_ context.Context, c *call, _ In) (*call, error) {
 func onConfiguration[In any](ctx context.Context, c *call, in In) (*call, error) {
 	name := awshttp.Text(in, "LaunchConfigurationName")
 	found, err := c.AutoScaling.Configuration(ctx, c.Account(), name)
+	// A missing launch configuration is still authorized, under an ARN without its ID.
 	if err := ec2policy.StoreFailure(err); err != nil {
 		return nil, err
 	}
@@ -59,6 +60,7 @@ func onGroup[In any](ctx context.Context, c *call, in In) (_ *call, err error) {
 		name = autoscaling.GroupInARN(awshttp.Text(in, "PolicyName"))
 	}
 	switch c.group, err = c.requireOn(ctx, name, c.requestKeys()); {
+	// Only a not-found error for an empty group name needs a more specific message.
 	case errs.KindOf(err) != errs.NotFound || name != "":
 		return c, err
 	case instance != "":
@@ -83,12 +85,14 @@ func onNewConfiguration(ctx context.Context, c *call, in *model.CreateLaunchConf
 func onNewGroup(ctx context.Context, c *call, in *model.CreateAutoScalingGroupType) (_ *call, err error) {
 	var refusal error
 	if in.InstanceId != nil {
+		// A group created from an instance gets a launch configuration with the group's name.
 		c.inherited = launch.Parameters{"LaunchConfigurationName": *in.AutoScalingGroupName}
 		c.original, refusal = c.AutoScaling.Original(ctx, c.caller(), *in.InstanceId)
 		if refusal == nil && len(in.AvailabilityZones)+len(in.AvailabilityZoneIds) == 0 {
 			fill(c.inherited, "VPCZoneIdentifier", &in.VPCZoneIdentifier, c.original.Subnet)
 		}
 	}
+	// The group normally does not exist yet.
 	if c.group, err = c.requireOn(ctx, *in.AutoScalingGroupName, c.requestKeys()); errs.KindOf(err) == errs.NotFound {
 		err = nil
 	}
@@ -169,6 +173,8 @@ func (c *call) requestKeys() map[string][]string {
 		delete(keys, "autoscaling:minsize")
 	}
 	const mixed = "MixedInstancesPolicy.LaunchTemplate."
+	// LaunchTemplateVersionSpecified is true only if every template has a numeric version, rather than $Latest or
+	// $Default.
 	templates, numbered := 0, 0
 	for _, prefix := range []string{"", "DesiredConfiguration."} {
 		add("ImageId", in.Values(prefix+mixed+"Overrides.member.*.ImageId")...)

@@ -22,6 +22,7 @@ func launchParameters(given launch.Parameters) launch.Parameters {
 	if strings.HasPrefix(given["IamInstanceProfile"], "arn:") {
 		profile = "IamInstanceProfile.Arn"
 	}
+	// An empty value means that the parameter has the same name in RunInstances.
 	for from, to := range map[string]string{
 		"ImageId": "", "InstanceType": "", "KeyName": "", "EbsOptimized": "", "MetadataOptions": "",
 		"InstanceMonitoring": "Monitoring", "IamInstanceProfile": profile, "PlacementTenancy": "Placement.Tenancy",
@@ -52,6 +53,7 @@ func decodeConfiguration(
 		Name: *in.LaunchConfigurationName, Parameters: launchParameters(given), UserData: opt.Value(in.UserData),
 		SecurityGroups: in.SecurityGroups, PublicAddress: in.AssociatePublicIpAddress,
 	}
+	// User data has its own field, so keep it out of the stored description.
 	in.UserData = nil
 	l.Description, err = json.Marshal(in) // the Describe response has the same field names
 	return l, err
@@ -117,10 +119,12 @@ func describeLaunchConfigurations(
 				LaunchConfigurationARN: new(c.configurationARN(l.ID, l.Name)), CreatedTime: &l.Created,
 				KernelId: new(""), RamdiskId: new(""), ClassicLinkVPCSecurityGroups: []string{},
 			}
+			// Description holds the create request as JSON.
 			damaged = json.Unmarshal(l.Description, &out)
 			out.UserData, out.KeyName, out.EbsOptimized = &l.UserData, new(opt.Value(out.KeyName)),
 				new(opt.Value(out.EbsOptimized))
 			out.InstanceMonitoring = cmp.Or(out.InstanceMonitoring, &model.InstanceMonitoring{Enabled: new(true)})
+			// Make the lists non-nil, so that the response includes them even when empty.
 			out.SecurityGroups = append([]string{}, out.SecurityGroups...)
 			out.BlockDeviceMappings = append([]model.BlockDeviceMapping{}, out.BlockDeviceMappings...)
 			return damaged == nil && p.add(out, l.Name)

@@ -36,6 +36,7 @@ func decodePrediction(group string, in *model.PredictiveScalingConfiguration) (p
 			Dimensions: []metric.Dimension{{Name: "AutoScalingGroupName", Value: group}},
 		}}}
 	}
+	// Keep the configuration as JSON for DescribePolicies to return.
 	p.Description, err = json.Marshal(in)
 	add := func(to *[]metric.Query, kind, label *string) { // policy validation rejects a second metric later
 		if kind != nil && err == nil {
@@ -55,6 +56,8 @@ func decodePrediction(group string, in *model.PredictiveScalingConfiguration) (p
 
 // predictedStat returns the load or the scaling metric of a predefined type such as ASGTotalCPUUtilization.
 func predictedStat(group, kind, label string, load bool) (*metric.Stat, error) {
+	// Map kind to the equivalent target tracking type, which gives the scaling metric. The load metric is the Sum of
+	// name.
 	name := "RequestCount"
 	if strings.HasPrefix(kind, "ALB") {
 		kind = "ALBRequestCountPerTarget"
@@ -70,6 +73,7 @@ func predictedStat(group, kind, label string, load bool) (*metric.Stat, error) {
 }
 
 func decodeQueries(list []model.MetricDataQuery) []metric.Query {
+	// Convert to the target tracking types in order to reuse customQueries.
 	same := opt.Map(list, func(q model.MetricDataQuery) model.TargetTrackingMetricDataQuery {
 		out := model.TargetTrackingMetricDataQuery{Id: q.Id, Expression: q.Expression, ReturnData: q.ReturnData}
 		if s := q.MetricStat; s != nil {

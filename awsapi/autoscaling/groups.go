@@ -66,12 +66,14 @@ func (c *call) decodeUpdate(in *model.UpdateAutoScalingGroupType) (u autoscaling
 		}
 		u.Zones = append(u.Zones, zone)
 	}
+	// assign leaves a setting unchanged if the request omits it.
 	u.Set = func(s *autoscaling.Settings) {
 		assign(&s.DefaultCooldown, in.DefaultCooldown)
 		assign(&s.HealthCheckType, in.HealthCheckType)
 		assign(&s.GracePeriod, in.HealthCheckGracePeriod)
 		assign(&s.ProtectNew, in.NewInstancesProtectedFromScaleIn)
 		assign(&s.DeletionProtection, in.DeletionProtection)
+		// A warmup of -1 clears the setting.
 		if s.DefaultWarmup = cmp.Or(in.DefaultInstanceWarmup, s.DefaultWarmup); opt.Value(s.DefaultWarmup) < 0 {
 			s.DefaultWarmup = nil
 		}
@@ -89,6 +91,7 @@ func (c *call) decodeUpdate(in *model.UpdateAutoScalingGroupType) (u autoscaling
 		}
 		if p := in.InstanceMaintenancePolicy; p != nil {
 			s.Maintenance = nil
+			// Setting both percentages to -1 clears the policy.
 			least, most := opt.Or(p.MinHealthyPercentage, -1), opt.Or(p.MaxHealthyPercentage, -1)
 			if max(least, most) >= 0 {
 				s.Maintenance = &autoscaling.Maintenance{MinHealthy: least, MaxHealthy: most}
@@ -181,6 +184,7 @@ func describeAutoScalingGroups(
 	}
 	items, next, err := paged(c, in.NextToken, in.MaxRecords, func(p *page[model.AutoScalingGroup]) error {
 		return p.eachGroup(ctx, c, in.AutoScalingGroupNames, func(g *autoscaling.Group) {
+			// The group must match every filter.
 			if !slices.ContainsFunc(in.Filters, func(f model.Filter) bool { return !hasTag(g, f) }) {
 				p.add(c.encodeGroup(g, opt.Or(in.IncludeInstances, true)), g.Name)
 			}
@@ -222,6 +226,7 @@ func (c *call) encodeGroup(g *autoscaling.Group, withMembers bool) model.AutoSca
 		}),
 	}
 	out.LaunchTemplate, out.MixedInstancesPolicy = encodeLauncher(g.Launcher)
+	// Members includes the warm pool's instances, which are reported separately.
 	own := slices.DeleteFunc(slices.Clone(g.Members), (*autoscaling.Member).IsWarm)
 	if withMembers {
 		out.Instances = opt.Map(own, c.encodeMember)
@@ -259,6 +264,7 @@ func describeScalingActivities(
 		func(p *page[model.Activity]) error {
 			return c.AutoScaling.EachActivity(ctx, c.Account(), opt.Value(in.AutoScalingGroupName), p.After,
 				func(position string, a *autoscaling.Activity) bool {
+					// Returning true continues the listing; p.add returns false once the page is full.
 					return !matchesFilter(in.ActivityIds, a.ID) || p.add(c.encodeActivity(a), position)
 				})
 		})

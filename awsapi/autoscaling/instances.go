@@ -31,6 +31,7 @@ func describeAutoScalingInstances(
 		return nil, autoscaling.Invalid("The number of instance ids that may be passed in is limited to %d",
 			defaultRecords)
 	}
+	// Without instance IDs, groups stays nil, which selects all groups.
 	var groups []string
 	for _, id := range in.InstanceIds {
 		name, err := c.AutoScaling.GroupOf(ctx, c.Account(), id)
@@ -65,6 +66,7 @@ func attachInstances(ctx context.Context, c *call, in *model.AttachInstancesQuer
 	return nil, c.AutoScaling.AttachInstances(ctx, c.caller(), c.group, in.InstanceIds)
 }
 
+// remove starts moving instances to the given state, and returns the scaling activities that it began.
 func (c *call) remove(ctx context.Context, ids []string, to autoscaling.State, decrement bool) ([]model.Activity,
 	error) {
 	begun, err := c.AutoScaling.Remove(ctx, c.group, ids, to, decrement)

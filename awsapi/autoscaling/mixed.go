@@ -33,6 +33,7 @@ func decodeLauncher(
 	if template.Overrides != nil {
 		x.Overrides = make([]autoscaling.Override, len(template.Overrides))
 	}
+	// The default On-Demand strategy depends on whether any override selects instance types by attributes.
 	strategy := "prioritized"
 	for n, o := range template.Overrides {
 		if x.Overrides[n], err = decodeOverride(o); err != nil {

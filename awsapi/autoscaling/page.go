@@ -48,6 +48,7 @@ func (p *page[T]) eachGroup(ctx context.Context, c *call, names []string, f func
 	selection := autoscaling.Selection{Account: c.Account(), Names: names, From: from}
 	return c.AutoScaling.EachGroup(ctx, selection, func(g *autoscaling.Group) bool {
 		f(g)
+		// Next is set once the page is full.
 		return p.Next == nil
 	})
 }

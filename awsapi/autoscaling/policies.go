@@ -53,6 +53,7 @@ func (c *call) encodeAlarm(name string) model.Alarm {
 
 func decodeTracking(group string, in *model.TargetTrackingConfiguration) (t *autoscaling.Tracking, err error) {
 	t = &autoscaling.Tracking{Target: *in.TargetValue, NoScaleIn: opt.Value(in.DisableScaleIn)}
+	// Keep the configuration as JSON, with its default filled in, for DescribePolicies to return.
 	in.DisableScaleIn = &t.NoScaleIn
 	if t.Description, err = json.Marshal(in); err != nil {
 		return nil, err
@@ -143,6 +144,7 @@ func executePolicy(ctx context.Context, c *call, in *model.ExecutePolicyType) (*
 }
 
 func describePolicies(ctx context.Context, c *call, in *model.DescribePoliciesType) (*model.PoliciesType, error) {
+	// unread holds the first error from reading the alarms or encoding a policy.
 	alarms, unread := c.AutoScaling.AlarmsByPolicy(ctx, c.Account())
 	items, next, err := paged(c, in.NextToken, in.MaxRecords, func(page *page[model.ScalingPolicy]) error {
 		return page.inGroup(ctx, c, in.AutoScalingGroupName, func(g *autoscaling.Group) {

@@ -13,6 +13,7 @@ import (
 
 func putWarmPool(ctx context.Context, c *call, in *model.PutWarmPoolType) (*model.PutWarmPoolAnswer, error) {
 	return &model.PutWarmPoolAnswer{}, c.AutoScaling.PutPool(ctx, c.caller(), c.group, func(p *autoscaling.WarmPool) {
+		// Settings that the request omits keep their values.
 		assign(&p.Min, in.MinSize)
 		assign(&p.State, in.PoolState)
 		p.Reuse = cmp.Or(opt.Value(in.InstanceReusePolicy).ReuseOnScaleIn, p.Reuse)

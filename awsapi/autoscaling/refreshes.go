@@ -56,6 +56,7 @@ func describeInstanceRefreshes(
 		return p.inGroup(ctx, c, in.AutoScalingGroupName, func(g *autoscaling.Group) {
 			for _, r := range g.Refreshes {
 				if matchesFilter(in.InstanceRefreshIds, r.ID) {
+					// The inverted start time is the pagination key, so that the newest refresh sorts first.
 					p.add(encodeRefresh(g.Name, r), fmt.Sprintf("%016x", ^uint64(r.Start.UnixMilli())))
 				}
 			}

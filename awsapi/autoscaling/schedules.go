@@ -49,6 +49,7 @@ func batch[T any](items []T, f func(T) (name string, err error)) ([]failedAction
 	failed := []failedAction{}
 	for _, item := range items {
 		name, err := f(item)
+		// A metadata store failure fails the whole request; other errors fail only their item.
 		if ec2policy.StoreFailure(err) != nil {
 			return nil, err
 		} else if e, ok := errors.AsType[*errs.E](err); ok {
@@ -82,6 +83,7 @@ func describeScheduledActions(
 	ctx context.Context, c *call, in *model.DescribeScheduledActionsType,
 ) (*model.ScheduledActionsType, error) {
 	wanted := func(a autoscaling.Schedule) bool {
+		// As in AWS, the time range is ignored when names are given.
 		if in.ScheduledActionNames != nil {
 			return matchesFilter(in.ScheduledActionNames, a.Name)
 		}

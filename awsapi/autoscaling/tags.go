@@ -41,6 +41,7 @@ func encodeTags(g *autoscaling.Group) []model.TagDescription {
 func (c *call) tagsByGroup(list []model.Tag) (given map[autoscaling.Ref][]autoscaling.Tag, err error) {
 	given = map[autoscaling.Ref][]autoscaling.Tag{}
 	for _, t := range list {
+		// c.tagged holds the groups that the request was authorized on, by name.
 		ref := c.tagged[opt.Value(t.ResourceId)]
 		given[ref], err = append(given[ref], decodeTag(t)), cmp.Or(err, checkTag(t, ref.Name))
 	}
@@ -92,6 +93,7 @@ func hasTag(g *autoscaling.Group, f model.Filter) bool {
 }
 
 func describeTags(ctx context.Context, c *call, in *model.DescribeTagsType) (*model.TagsType, error) {
+	// The filter names, in the same order as fields below.
 	names := []string{resourceType, "key", "value", "propagate-at-launch"}
 	field := func(name string) int { return slices.Index(names, strings.ToLower(name)) }
 	if err := checkFilters(in.Filters, func(name string) bool { return field(name) >= 0 }); err != nil {
@@ -115,6 +117,7 @@ func describeTags(ctx context.Context, c *call, in *model.DescribeTagsType) (*mo
 func tagAction(change awshttp.TagChange) (string, any) {
 	_, name, ok := strings.Cut(change.Resource.Resource, ":autoScalingGroupName/")
 	if !ok || !strings.HasPrefix(change.Resource.Resource, "autoScalingGroup:") {
+		// An empty action means that the resource cannot be tagged.
 		return "", nil
 	}
 	p := change.Params("Tags.member", "Tags.member.%d.Key")

@@ -29,6 +29,7 @@ func checkName(member, name string) error {
 		"satisfy regular expression pattern: [a-zA-Z][-a-zA-Z0-9]*|arn:[-a-zA-Z0-9:/._+]*", errs.Clip(name), member)
 }
 
+// stored reports whether c.stack exists, rather than being the placeholder that requireOn creates for an unknown name.
 func (c *call) stored() bool { return c.stack.Phase != 0 }
 
 // requireOn loads the named stack into c.stack and requires permission for the action on it. If the stack does not
@@ -61,7 +62,8 @@ func (c *call) requireOn(ctx context.Context, name string) error {
 	return nil
 }
 
-// requireAlso requires permission for another action on the stack.
+// requireAlso requires permission for an action on the stack; "" means the request's own action. Requirements are only
+// recorded here: awshttp.NewAction enforces them before it runs the action or reports a lookup error.
 func (c *call) requireAlso(action string) {
 	resource := c.stack.ARN
 	if !c.stored() { // as in AWS
@@ -98,6 +100,7 @@ func onStack[In any](ctx context.Context, c *call, _ In) (*call, error) {
 	return c, c.requireOnStored(ctx, c.Input().Get("StackName"))
 }
 
+// onAnyStack is like onStack, but the stack need not exist.
 func onAnyStack[In any](ctx context.Context, c *call, _ In) (*call, error) {
 	return c, c.requireOn(ctx, c.Input().Get("StackName"))
 }
@@ -119,6 +122,7 @@ func onAnyChangeSet[In any](ctx context.Context, c *call, _ In) (_ *call, err er
 		}
 		return c, c.requireOn(ctx, cmp.Or(opt.Value(c.changeSet).Stack, owner, "*"))
 	}
+	// GetTemplate reports a missing StackName with the message from requireOnStored.
 	if err := c.requireOnStored(ctx, owner); owner == "" && c.Action != "GetTemplate" {
 		return nil, template.Invalid("StackName must be specified if ChangeSetName is not specified as an ARN.")
 	} else if err != nil {
@@ -141,6 +145,7 @@ func onStackOrChangeSet[In any](ctx context.Context, c *call, in In) (*call, err
 		return onChangeSet(ctx, c, in)
 	}
 	_, err := onStack(ctx, c, in)
+	// c.stack is nil if the lookup failed, and has no name if the request omitted StackName.
 	if c.stack == nil || c.stack.Name != "" {
 		return c, err
 	}
@@ -179,6 +184,7 @@ func (c *call) operation(ctx context.Context) (op stack.Operation, who iam.Princ
 			return op, who, err
 		}
 	}
+	// A nested stack acts as its parent does. Held makes it wait for the parent before cleaning up.
 	if parent := parentOf(ctx); parent != nil {
 		op.Role, op.Author, op.Held = parent.Role, parent.Operation.Author, true
 	}

@@ -26,6 +26,7 @@ func findChangeSetTarget(ctx context.Context, c *call, in *model.CreateChangeSet
 	case kind == "CREATE":
 		return nil, template.Invalid("Stack [%s] already exists and cannot be created again with the changeSet [%s].",
 			*in.StackName, *in.ChangeSetName)
+	// Stable is the last successfully deployed version; it differs while an update is unfinished or has failed.
 	case kind == "IMPORT" && c.stack.Stable != c.stack.Version:
 		return nil, template.Invalid("Stack:%s is in %s state and can not import.", c.stack.ARN, c.stack.Status)
 	}
@@ -35,6 +36,7 @@ func findChangeSetTarget(ctx context.Context, c *call, in *model.CreateChangeSet
 func createChangeSet(
 	ctx context.Context, c *call, in *model.CreateChangeSetInput,
 ) (*model.CreateChangeSetOutput, error) {
+	// A retry with the same client token returns the existing change set.
 	if cs, err := c.stacks.ChangeSet(ctx, c.Account(), c.stack, *in.ChangeSetName); err != nil {
 		return nil, err
 	} else if cs != nil && in.ClientToken != nil && cs.Token == *in.ClientToken {

@@ -66,6 +66,7 @@ type deployment struct {
 
 // compile builds a new stack version from the request's template, parameters and settings.
 func (c *call) compile(ctx context.Context, who iam.Principal, d deployment) (*stack.Version, error) {
+	// The empty ID selects the stack's current version.
 	old, err := c.stacks.VersionWithBody(ctx, new(*c.stack), "")
 	if err != nil {
 		return nil, err
@@ -251,7 +252,7 @@ func cancelUpdateStack(ctx context.Context, c *call, _ *model.CancelUpdateStackI
 	if c.stacks.Suspended(c.stack) && !c.Who.Root { // an intruder may have written the previous template too
 		return nil, template.Invalid("Stack [%s] is suspended. Only the root user can cancel its update.", c.stack.Name)
 	}
-	if c.stack.Stable == "" { // the rollback would delete everything
+	if c.stack.Stable == "" { // no version was ever deployed, so the rollback would delete everything
 		return nil, template.Invalid("CancelUpdateStack cannot be called from current stack status")
 	}
 	_, err := c.rollBack(ctx, stack.UpdateInProgress)

@@ -43,6 +43,7 @@ func rollbackOf(s *stack.Settings) *model.RollbackConfiguration {
 }
 
 func (c *call) describe(ctx context.Context, st *stack.Stack) (model.Stack, error) {
+	// The empty ID selects the stack's current version.
 	v, err := c.stacks.Version(ctx, st, "")
 	if err != nil {
 		return model.Stack{}, err
@@ -84,10 +85,12 @@ func describeStacks(ctx context.Context, c *call, in *model.DescribeStacksInput)
 	if err != nil {
 		return nil, err
 	}
+	// Authorization has loaded c.stack if the request names a stack.
 	if c.stack != nil {
 		page.Items = append(page.Items, c.stack)
 	} else {
 		err = c.stacks.Stacks(ctx, c.Account(), page.After, func(st *stack.Stack, position string) bool {
+			// Returning true skips a deleted stack and continues the listing.
 			return st.Status == stack.DeleteComplete || page.Add(st, position)
 		})
 	}
@@ -161,6 +164,7 @@ func describeEvents(ctx context.Context, c *call, in *model.DescribeEventsInput)
 		} else if failed {
 			kind = "PROVISIONING_ERROR"
 		}
+		// Skip events that fail the OperationId or FailedEvents filter.
 		if opt.Or(in.OperationId, e.Operation) != e.Operation || opt.Value(opt.Value(in.Filters).FailedEvents) &&
 			!failed {
 			return true

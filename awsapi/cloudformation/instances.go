@@ -70,6 +70,7 @@ func onStackOrOwn[In any](ctx context.Context, c *call, in In) (*call, error) {
 	}) != policy.Allowed {
 		return nil, denied("The policy of the VPC endpoint does not allow cloudformation:" + c.Action + ".")
 	}
+	// The instance has no IAM policies; the checks above are its whole authorization.
 	c.RequireNothing()
 	return c, nil
 }

@@ -33,6 +33,7 @@ func secretParameters(ctx context.Context) (names []string) {
 	}
 	parameters, _ := r.Properties["Parameters"].(template.Object)
 	for name, value := range parameters {
+		// Shown masks secrets, so a value that differs there is secret.
 		if !template.Equal(value, template.Member(r.Shown(), "Parameters", name)) {
 			names = append(names, name)
 		}
@@ -105,6 +106,7 @@ func nestedInput(r *stack.Request) map[string]string {
 		set("Tags", n, ".Key", key)
 		set("Tags", n, ".Value", all[key])
 	}
+	// An empty value clears the list, whereas omitting it would keep the old one.
 	if len(all) == 0 {
 		in["Tags"] = ""
 	}
@@ -167,8 +169,10 @@ func (s *service) applyNested(ctx context.Context, r *stack.Request) error {
 	if err != nil {
 		return err
 	}
+	// begun means that this step's operation has started. Previous is nil for a creation, which createNested started.
 	begun := r.Previous == nil || child.Operation.Token == r.StepID
 	reversible := []string{stack.UpdateInProgress, stack.UpdateCleanup, stack.UpdateFailed, stack.UpdateRollbackFailed}
+	// A held child is waiting for its parent, so its update can still be rolled back.
 	switch unsettled := child.Operation.Held && slices.Contains(reversible, child.Status); {
 	case !begun && r.RollingBack && unsettled:
 		return cmp.Or(s.stacks.RollBack(ctx, child, nestedRollback(r, child), reversible...), stack.ErrPending)
@@ -200,6 +204,7 @@ func nestedRollback(r *stack.Request, child *stack.Stack) stack.Operation {
 		Role: r.Stack.Role,
 	}
 	for _, name := range r.Stack.Operation.Skip {
+		// ResourcesToSkip names a nested stack's resources as StackName.LogicalID.
 		if strings.Contains(name, ".") {
 			op.Skip = append(op.Skip, strings.TrimPrefix(name, child.Name+"."))
 		}
@@ -228,6 +233,7 @@ func (s *service) deleteNested(ctx context.Context, r *stack.Request) error {
 		return err
 	case child.Busy() && child.Status != stack.CreateInProgress && !s.stacks.Suspended(child):
 		return stack.ErrPending
+	// This step already requested the deletion, and the child has stopped without completing it.
 	case r.Memo["deleting"] == r.StepID:
 		return nestedFailure(child, "deleted")
 	}

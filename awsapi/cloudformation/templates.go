@@ -13,6 +13,7 @@ import (
 )
 
 func getTemplate(ctx context.Context, c *call, in *model.GetTemplateInput) (*model.GetTemplateOutput, error) {
+	// Without a change set the ID is empty, which selects the stack's current version.
 	v, err := c.stacks.VersionWithBody(ctx, c.stack, opt.Value(c.changeSet).ID)
 	if err != nil {
 		return nil, err
@@ -41,6 +42,7 @@ func (c *call) requestedTemplate(ctx context.Context) (*template.Template, error
 	if err != nil {
 		return nil, err
 	}
+	// A template with transforms can be checked only after they are expanded.
 	if transforms, _ := t.Transforms(); len(transforms) > 0 {
 		return t, nil
 	}
@@ -94,6 +96,7 @@ func (c *call) summarize(t *template.Template) *model.GetTemplateSummaryOutput {
 		}
 	}
 	for _, name := range template.Names(byType) {
+		// Only types that support import have Identify.
 		if kind := c.Type(name); kind != nil && kind.Identify != nil {
 			out.ResourceIdentifierSummaries = append(out.ResourceIdentifierSummaries, model.ResourceIdentifierSummary{
 				ResourceType: &name, LogicalResourceIds: byType[name], ResourceIdentifiers: kind.Identifier,

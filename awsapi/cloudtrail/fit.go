@@ -51,6 +51,7 @@ func fitAll(values []any, limit int) bool {
 	for i, value := range values {
 		order[i], sizes[i] = i, encodedSize(value)
 	}
+	// Smallest first, so that their unused share goes to the larger values.
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(sizes[a], sizes[b]) })
 	for done, i := range order {
 		if part := limit / (len(order) - done); sizes[i] > part {

@@ -78,6 +78,7 @@ func (s *service) lookupEvents(
 			"There are no further events on the nodes that respond, but the list is not complete: a node of the "+
 				"cluster has not responded. Look the events up again when all nodes are up.")
 	case partial:
+		// On the last page, key "0" leads to one more, empty page, which returns the error above.
 		out.NextToken = new("partial-" + cmp.Or(page.Next, "0"))
 	case page.Next != "":
 		out.NextToken = new("whole-" + page.Next)

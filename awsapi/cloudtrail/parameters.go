@@ -86,6 +86,7 @@ type cleaner struct {
 // document redacts and truncates a request's or response's fields for the audit record. It returns nil if there are
 // none. The result has at most maxParameters bytes in JSON.
 func (c *cleaner) document(members map[string]any) map[string]any {
+	// ModifyInstanceAttribute can carry user data in the generic field Value.
 	if attribute, _ := members["Attribute"].(string); strings.EqualFold(attribute, "userData") &&
 		members["Value"] != nil {
 		members["Value"], c.hid = hidden, true

@@ -76,6 +76,7 @@ func (c *Recorder) observe(e *awshttp.Event, invokedBy string) {
 	if data || e.Account == "" && (e.Code != "" || readOnly(name)) || name == "Unknown" || isRoutineAdminRead(e) {
 		log = c.Data
 	}
+	// uses lists the keys and objects that services accessed for this call; their owners get records too.
 	var uses []iam.ServiceUse
 	if e.Principal != nil {
 		uses = e.Principal.Owners.Uses()
@@ -191,6 +192,7 @@ func isRoutineAdminRead(e *awshttp.Event) bool {
 		return e.Method == "GET" && e.Code == "" && !strings.HasSuffix(e.Operation, ":GetOwnAccess")
 	}
 	action, ok := strings.CutPrefix(e.Operation, "IAM:")
+	// Admin commands call IAM without an access key.
 	return ok && e.AccessKey == "" && readOnly(action)
 }
 
@@ -306,6 +308,7 @@ func readOnly(action string) bool {
 	if action == "GetSessionToken" || action == "GetFederationToken" {
 		return false
 	}
+	// SignalResource would otherwise match the prefix Sign.
 	return action != "SignalResource" && slices.ContainsFunc([]string{
 		"Get", "List", "Describe", "Head", "Lookup", "Search", "Select", "Simulate", "Decode", "Encrypt", "Decrypt",
 		"ReEncrypt", "Generate", "Sign", "Verify", "BatchGet", "Receive", "Filter", "TestMetricFilter",

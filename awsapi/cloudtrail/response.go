@@ -25,6 +25,7 @@ func (c *cleaner) response(t *translator, output []byte) any {
 	if bytes.HasPrefix(t.rest, []byte("<?")) {
 		t.tag()
 	}
+	// Skip the root element and, in the Query protocol, the Result element inside it.
 	empty := t.open()
 	if bytes.HasSuffix(t.peek(), []byte("Result")) {
 		empty = t.open()
@@ -144,6 +145,7 @@ func (t *translator) element(m *member) {
 	from, at := t.rest, len(t.out)
 	switch empty := t.open(); {
 	case m.secret:
+		// Skip the secret element's whole subtree.
 		for depth := 1; !empty && depth > 0 && len(t.rest) > 0; {
 			if tag := t.tag(); bytes.Contains(tag, []byte("</")) {
 				depth--
@@ -163,6 +165,7 @@ func (t *translator) element(m *member) {
 // content translates the rest of an element.
 func (t *translator) content(m *member) {
 	switch string(t.peek()) {
+	// No child element follows, so the content is text.
 	case "":
 		escaped, _, _ := bytes.Cut(t.rest, []byte("<"))
 		text := redactURL(html.UnescapeString(string(escaped)))
@@ -192,6 +195,7 @@ func (t *translator) list(begin, end string, item *member) {
 
 // structure translates the members of parent, which has at least one.
 func (t *translator) structure(parent *member) {
+	// next points at the predicted member: the one that came at this position last time.
 	for next, separator := &parent.first, byte('{'); ; next, separator = &(*next).after, ',' {
 		if m := *next; m != nil && m.xml != nil && bytes.HasPrefix(t.rest, m.xml) {
 			t.rest, t.out = t.rest[len(m.xml):], append(append(append(t.out, separator), m.key...), m.json...)

@@ -73,6 +73,7 @@ func (s *service) encodeAlarm(a *alarm.Alarm) model.MetricAlarm {
 		EvaluateLowSampleCountPercentile:   opt.NonZero(a.LowSamples),
 		AlarmConfigurationUpdatedTimestamp: &awsjson.Time{Time: a.Configured},
 	}
+	// Stat is nil unless the alarm was defined on a single metric, without a Metrics list.
 	stat := a.Stat()
 	if stat == nil {
 		out.Metrics = opt.Map(a.Queries, encodeQuery)
@@ -115,12 +116,14 @@ func (s *service) describeAlarms(
 		return nil, err
 	}
 	related := in.ChildrenOfAlarmName+in.ParentsOfAlarmName != ""
+	// offer adds a matching alarm to the page, and reports whether to continue. Filters do not apply to relatives.
 	offer := func(a *alarm.Alarm) bool { return !related && !match(a) || p.Add(a, a.Name) }
 	if related {
 		c.alarms, err = relatives(c.Tx, in)
 	} else if len(in.AlarmNames) == 0 {
 		err = alarm.Each(c.Tx.View, c.Tx.Account, table.Range{Prefix: in.AlarmNamePrefix, After: p.After}, offer)
 	}
+	// c.alarms holds the relatives, or the alarms in AlarmNames, which authorization loaded.
 	for _, a := range c.alarms {
 		offer(a)
 	}
@@ -143,6 +146,7 @@ func (s *service) describeAlarmsForMetric(
 	dimensions := decodeDimensions(in.Dimensions)
 	var all []*alarm.Alarm // the action has no pages
 	err := alarm.Each(r.Tx.View, r.Tx.Account, table.Range{}, func(a *alarm.Alarm) bool {
+		// An omitted period, statistic or unit matches any value.
 		if q := a.Stat(); q != nil && q.Namespace == in.Namespace && q.Name == in.MetricName &&
 			metric.SameDimensions(q.Dimensions, dimensions) && opt.Or(in.Period, q.Period) == q.Period &&
 			cmp.Or(in.Statistic, opt.Value(in.ExtendedStatistic), q.Statistic) == q.Statistic &&

@@ -58,6 +58,7 @@ func relatives(tx table.Tx, in *model.DescribeAlarmsInput) (all []*alarm.Alarm, 
 		return nil, invalid(metric.ValidationError,
 			"ChildrenOfAlarmName and ParentsOfAlarmName cannot be used with any other filter.")
 	}
+	// Exactly one of the two names is set.
 	a, err := alarm.Load(tx, in.ChildrenOfAlarmName+in.ParentsOfAlarmName)
 	if a == nil {
 		return nil, err

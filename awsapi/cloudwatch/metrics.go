@@ -77,6 +77,7 @@ func decodeSamples(at string, d *model.MetricDatum) (all metric.Distribution, _ 
 	case set == nil && len(d.Values) == 0:
 		return all, invalid(metric.InvalidCombination,
 			"At least one of the parameters %[1]sValue, %[1]sValues and %[1]sStatisticValues must be specified.", at)
+	// CloudWatch's documented range extends to 2^360; a count below its reciprocal is treated as zero.
 	case set != nil && (*set.SampleCount < 0x1p-360 || *set.Minimum > *set.Maximum):
 		return all, invalid(metric.InvalidValue, "In the parameter %sStatisticValues, SampleCount must be greater "+
 			"than 0, and Maximum must not be less than Minimum.", at)
@@ -99,6 +100,7 @@ func rangeOf(code errs.Reason, from, to *awsjson.Time, period int) (start, end i
 	if !from.Before(to.Time) {
 		return 0, 0, invalid(code, "The parameter StartTime must be less than the parameter EndTime.")
 	}
+	// The end is rounded up to a whole second.
 	return from.Truncate(time.Duration(min(period, 60)) * time.Second).Unix(), to.Add(time.Second - 1).Unix(), nil
 }
 
@@ -112,6 +114,7 @@ func (s *service) getMetricStatistics(
 		Namespace: in.Namespace, Name: in.MetricName, Dimensions: decodeDimensions(in.Dimensions), Unit: in.Unit,
 		Statistic: "Sum", Period: *in.Period,
 	}
+	// The loop assigns q.Statistic, which stays "Sum" only if no extended statistic is requested.
 	for _, q.Statistic = range in.ExtendedStatistics {
 		if !metric.IsExtended(q.Statistic) {
 			return nil, invalid(metric.InvalidValue, "The value %s for parameter ExtendedStatistics is not supported.",

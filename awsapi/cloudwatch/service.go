@@ -99,6 +99,7 @@ func reading[In, Out any](
 	return awsjson.Do(awsjson.OnAccount, func(ctx context.Context, r *request, in *In) (out *Out, err error) {
 		ctx, cancel := context.WithTimeout(ctx, readTimeout)
 		defer cancel()
+		// The callback returns nil, so an error means that the call got no concurrency slot.
 		if readers.Do(controller.ForAccount(ctx, r.Who.AccountID), func() error {
 			out, err = read(ctx, r.Who.AccountID, in)
 			return nil

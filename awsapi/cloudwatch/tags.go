@@ -18,6 +18,7 @@ func encodeTags(list []tags.Tag) []model.Tag {
 }
 
 func (c call) tag(set []tags.Tag, remove []string) error {
+	// Authorization has loaded exactly one dashboard or alarm.
 	if len(c.dashboards) > 0 {
 		return c.dashboards[0].Tag(c.Tx, set, remove)
 	}
@@ -44,6 +45,7 @@ func listTagsForResource(
 	return &model.ListTagsForResourceOutput{Tags: encodeTags(tags.FromMap(all))}, nil
 }
 
+// tagAction translates a Resource Groups Tagging API change into a CloudWatch action and its input.
 func tagAction(change awshttp.TagChange) (string, any) {
 	if len(change.Add) > 0 {
 		return "TagResource", &model.TagResourceInput{ResourceARN: change.Resource.String(),

@@ -106,9 +106,11 @@ func (s *service) getCostAndUsage(
 	if err != nil {
 		return nil, err
 	}
+	// step is in seconds, or 0 for calendar months.
 	if (q.End-q.Start)/cmp.Or(step, 31*ledger.Day) > maxPeriods {
 		return nil, invalid("A time period can have at most %d hours, days or months.", maxPeriods)
 	}
+	// Period i runs from cuts[i] to cuts[i+1].
 	cuts := q.Cuts(step)
 	previous, _ := strconv.Atoi(pager.After[:min(len(pager.After), 4)]) // the period in which the last page has ended
 	first := max(0, min(previous, len(cuts)-1))
@@ -120,6 +122,7 @@ func (s *service) getCostAndUsage(
 	if pager.Next != nil {
 		last = sums[len(sums)-1].period
 	}
+	// Do not repeat a period that the previous page completed.
 	if pager.After != "" && (len(sums) == 0 || sums[0].period > first) {
 		first++
 	}

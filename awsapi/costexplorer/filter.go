@@ -54,6 +54,7 @@ func dimension(name string) (attribute, error) {
 }
 
 func instanceType(i *item) string {
+	// Usage types that the product does not declare have the form PREFIX:INSTANCE-TYPE.
 	if _, declared := i.Product.Types[i.Type]; declared {
 		return "NoInstanceType"
 	}

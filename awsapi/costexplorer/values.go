@@ -25,6 +25,7 @@ func (s *service) distinct(
 	err := s.each(ctx, q, func(i *item) error {
 		for _, value := range pick(i) {
 			if !values[value] && strings.Contains(strings.ToLower(value), wanted) {
+				// 32 bytes approximates the overhead of a map entry.
 				values[value], size = true, size+len(value)+32
 			}
 		}

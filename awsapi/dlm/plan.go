@@ -58,6 +58,7 @@ func (pl planner) plan(d *model.PolicyDetails) (lifecycle.Plan, error) {
 	}); err != nil {
 		return lifecycle.Plan{}, err
 	}
+	// Only default policies have ResourceType; custom policies have ResourceTypes.
 	if d.ResourceType != "" {
 		return pl.defaultPlan(d)
 	}
@@ -151,6 +152,7 @@ func (pl planner) schedule(in *model.Schedule, p *lifecycle.Plan) (s lifecycle.S
 	}
 	byInterval := slices.Contains([]int{1, 2, 3, 4, 6, 8, 12, 24}, s.Timing.Hours) && create.IntervalUnit != "" &&
 		s.Timing.Cron == ""
+	// A cron expression must be the only timing field that is set.
 	byCron := s.Timing.Cron != "" && s.Timing == lifecycle.Timing{Cron: s.Timing.Cron}
 	badVariable := func(t tags.Tag) bool {
 		return !p.Instances || t.Value != lifecycle.InstanceVariable && t.Value != lifecycle.TimeVariable

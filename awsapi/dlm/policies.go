@@ -88,6 +88,7 @@ func overlay(documents ...*model.PolicyDetails) *model.PolicyDetails {
 func (s *service) createLifecyclePolicy(
 	ctx context.Context, r *awsjson.Request, in *model.CreateLifecyclePolicyRequest,
 ) (*model.CreateLifecyclePolicyResponse, error) {
+	// The ID is empty unless CloudFormation chose it in advance.
 	p := &lifecycle.Policy{Description: *in.Description, Role: *in.ExecutionRoleArn, Enabled: in.State == enabled,
 		Created: r.Start, Modified: r.Start, Tags: map[string]string{}, ID: preset.Of(ctx).ID}
 	if err := s.checkPolicy(ctx, r, p); err != nil {
@@ -123,12 +124,13 @@ func (s *service) updateLifecyclePolicy(
 		CreateInterval: in.CreateInterval, RetainInterval: in.RetainInterval, CopyTags: in.CopyTags,
 		ExtendDeletion: in.ExtendDeletion, CrossRegionCopyTargets: in.CrossRegionCopyTargets, Exclusions: in.Exclusions,
 	})
-	// Skip validation otherwise, so a policy whose copy region is gone can still be disabled.
+	// Validate the details only if they change, so that a policy whose copy region is gone can still be disabled.
 	if !reflect.ValueOf(*changes).IsZero() {
 		kept := new(model.PolicyDetails)
 		if err := json.Unmarshal(p.Details, kept); err != nil {
 			return nil, err
 		}
+		// A new PolicyDetails replaces everything but the types.
 		if in.PolicyDetails != nil {
 			kept = &model.PolicyDetails{PolicyType: kept.PolicyType, ResourceType: kept.ResourceType}
 		}

@@ -149,6 +149,7 @@ func untagResource(_ context.Context, c call, in *model.UntagResourceRequest) (*
 	return &model.UntagResourceResponse{}, lifecycle.Put(c.Tx, c.policy)
 }
 
+// tagAction translates a Resource Groups Tagging API change into a DLM action and its input.
 func tagAction(change awshttp.TagChange) (string, any) {
 	arn := change.Resource.String()
 	if len(change.Add) == 0 {

@@ -61,6 +61,7 @@ func (s *service) listSnapshotBlocks(
 	ctx context.Context, r *awsjson.Request, in *model.ListSnapshotBlocksRequest,
 ) (model.ListSnapshotBlocksResponse, error) {
 	id := in.SnapshotId
+	// With no first snapshot to compare with, every stored block is listed.
 	page, out, err := s.list(ctx, r, "", id, pageRequest{in.MaxResults, in.StartingBlockIndex, in.NextToken})
 	out.Blocks = make([]model.Block, len(page))
 	for n, c := range page {
@@ -96,9 +97,11 @@ func (s *service) listChangedBlocks(
 	for n, c := range page {
 		b := &out.ChangedBlocks[n]
 		b.BlockIndex = new(int(c.Index))
+		// A zero hash means that the first snapshot has no data in this block.
 		if c.First != (chunk.Hash{}) {
 			b.FirstBlockToken = new(token(first, c.Index))
 		}
+		// A block beyond the end of the second snapshot has no token. VolumeSize is in GiB.
 		if c.Index*chunk.Size < *out.VolumeSize<<30 {
 			b.SecondBlockToken = new(token(second, c.Index))
 		}

@@ -14,6 +14,7 @@ import (
 func createLoadBalancer(c *call, in *model.CreateAccessPointInput, out *model.CreateAccessPointOutput) error {
 	internal := opt.Value(in.Scheme) == "internal"
 	switch {
+	// Any value other than the two schemes fails this round trip.
 	case in.Scheme != nil && *in.Scheme != elbserver.Scheme(internal):
 		return balancer.Refuse("InvalidScheme", "The scheme must be 'internal' or 'internet-facing'")
 	case (len(in.Subnets) == 0) == (len(in.AvailabilityZones) == 0):
@@ -62,6 +63,7 @@ func describeLoadBalancers(
 	if err != nil {
 		return err
 	}
+	// Try maps a function over a slice, stopping at the first error.
 	out.LoadBalancerDescriptions, err = elbserver.Try(names, func(name string) (model.LoadBalancerDescription, error) {
 		return describe(c, name)
 	})
@@ -146,6 +148,7 @@ func disableAvailabilityZonesForLoadBalancer(
 }
 
 func removeSubnets(c *call, unwanted func(balancer.Subnet) bool) error {
+	// The transaction validates and saves changes to c.Resource when the action returns.
 	b := c.Resource.Balancer
 	if b.Subnets = slices.DeleteFunc(b.Subnets, unwanted); len(b.Subnets) == 0 {
 		return balancer.Refuse(balancer.InvalidConfiguration, "A load balancer must keep at least one subnet")
@@ -159,6 +162,7 @@ const desyncKey, desyncMode = "elb.http.desyncmitigationmode", "defensive"
 func modifyLoadBalancerAttributes(
 	c *call, in *model.ModifyLoadBalancerAttributesInput, out *model.ModifyLoadBalancerAttributesOutput,
 ) error {
+	// Connection draining is stored on the classic load balancer's implicit target group.
 	a, g, given := &c.Resource.Balancer.Attributes, c.Resource.Group, opt.Value(in.LoadBalancerAttributes)
 	var refusals []error
 	for _, other := range given.AdditionalAttributes {

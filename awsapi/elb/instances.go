@@ -19,6 +19,7 @@ func decodeInstances(all []model.Instance) []balancer.TargetID {
 
 func encodeInstances(c *call, g *balancer.TargetGroup) ([]model.Instance, error) {
 	all, err := c.Targets(g)
+	// Omit deregistered instances that are still draining.
 	all = slices.DeleteFunc(all, func(t balancer.Target) bool { return !t.DrainUntil.IsZero() })
 	return opt.Map(all, func(t balancer.Target) model.Instance { return model.Instance{InstanceId: &t.ID} }), err
 }
@@ -74,7 +75,9 @@ func classicHealth(h balancer.Health) (state, cause, description string) {
 }
 
 func configureHealthCheck(c *call, in *model.ConfigureHealthCheckInput, out *model.ConfigureHealthCheckOutput) error {
+	// The health check is stored on the implicit target group, which the transaction saves when the action returns.
 	g, given := c.Resource.Group, in.HealthCheck
+	// Target has the form PROTOCOL:PORT[/PATH].
 	name, rest, _ := strings.Cut(*given.Target, ":")
 	number, _, _ := strings.Cut(rest, "/")
 	protocol, err := decodeProtocol(name)

@@ -33,6 +33,7 @@ func addListeners(c *call, b *balancer.Balancer, all []model.Listener) (err erro
 	for _, in := range all {
 		l := balancer.NewListener()
 		l.Port, l.Backend = *in.LoadBalancerPort, &balancer.Backend{Protocol: balancer.TCP, Port: *in.InstancePort}
+		// A classic load balancer has one implicit target group, with the same ID.
 		l.DefaultRule().Action.Forward = []balancer.WeightedGroup{{Group: b.ID, Weight: 1}}
 		if l.Protocol, err = decodeProtocol(*in.Protocol); l.Protocol.IsHTTP() {
 			l.Backend.Protocol = balancer.HTTP
@@ -47,6 +48,7 @@ func addListeners(c *call, b *balancer.Balancer, all []model.Listener) (err erro
 		if err != nil {
 			return err
 		}
+		// The transaction validates and saves the load balancer when the action returns.
 		b.AddListener(l)
 	}
 	return nil

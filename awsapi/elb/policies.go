@@ -12,6 +12,7 @@ import (
 )
 
 func addPolicy(c *call, name, policyType string, attributes ...balancer.Pair) error {
+	// The transaction validates and saves changes to c.Resource when the action returns.
 	return c.Resource.Balancer.AddPolicy(balancer.Policy{Name: name, Type: policyType, Attributes: attributes})
 }
 
@@ -65,6 +66,7 @@ func describeLoadBalancerPolicies(
 	c *call, in *model.DescribeLoadBalancerPoliciesInput, out *model.DescribeLoadBalancerPoliciesOutput,
 ) (err error) {
 	b := c.Resource.Balancer
+	// Without a load balancer name, describe the predefined policies.
 	if b == nil {
 		b = &balancer.Balancer{Policies: opt.Map(balancer.TLSPolicies(), balancer.TLSPolicy.Classic)}
 	}

@@ -12,6 +12,7 @@ import (
 )
 
 func addTags(c *call, in *model.AddTagsInput, _ *model.AddTagsOutput) error {
+	// Load each load balancer. The transaction saves changes to them when the action returns.
 	all, err := elbserver.Try(in.LoadBalancerNames, c.Classic)
 	if err != nil {
 		return err
@@ -46,6 +47,8 @@ func describeTags(c *call, in *model.DescribeTagsInput, out *model.DescribeTagsO
 
 func encodeTag(p tags.Tag) model.Tag { return model.Tag{Key: &p.Key, Value: &p.Value} }
 
+// tagAction translates a Resource Groups Tagging API change into an action and its input. It returns "" for anything
+// but a classic load balancer.
 func tagAction(change awshttp.TagChange) (string, any) {
 	name, ok := strings.CutPrefix(change.Resource.Resource, "loadbalancer/")
 	if !ok || strings.Contains(name, "/") {

@@ -64,8 +64,9 @@ func routingPolicy(percent *int) field {
 func groupAttributes(g *balancer.TargetGroup) attributes {
 	all := attributes{
 		"deregistration_delay.connection_termination.enabled": boolean(&g.CloseAfterDrain),
-		"preserve_client_ip.enabled":                          choice(&g.HideClient, "true", "false"),
-		"proxy_protocol_v2.enabled":                           boolean(&g.ProxyProtocol),
+		// choice takes the texts for false and true, so this attribute is the inverse of its field.
+		"preserve_client_ip.enabled": choice(&g.HideClient, "true", "false"),
+		"proxy_protocol_v2.enabled":  boolean(&g.ProxyProtocol),
 
 		"target_health_state.unhealthy.connection_termination.enabled": choice(&g.KeepUnhealthy, "true", "false"),
 		"target_health_state.unhealthy.draining_interval_seconds":      number(&g.UnhealthySeconds, 0),
@@ -135,6 +136,7 @@ func describeLoadBalancerAttributes(
 func modifyLoadBalancerAttributes(
 	c *call, in *model.ModifyLoadBalancerAttributesInput, out *model.ModifyLoadBalancerAttributesOutput,
 ) error {
+	// The attributes point into c.Resource, which the transaction saves when the action returns.
 	err := applyAndList(balancerAttributes(c.Resource.Balancer), in.Attributes, &out.Attributes)
 	return balancer.Join(err, c.Resource.Balancer.CheckAttributes())
 }

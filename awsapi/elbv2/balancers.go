@@ -49,6 +49,7 @@ func applySubnets(c *call, b *balancer.Balancer, ids []string, mappings []model.
 		}
 		subnets = append(subnets, s)
 	}
+	// Exactly one of the two parameters must be given.
 	if err := checkSelection(c, 1, "Subnets", "SubnetMappings"); err != nil {
 		return err
 	}
@@ -62,6 +63,7 @@ func deleteLoadBalancer(c *call, _ *model.DeleteLoadBalancerInput, _ *model.Dele
 func describeLoadBalancers(
 	c *call, in *model.DescribeLoadBalancersInput, out *model.DescribeLoadBalancersOutput,
 ) error {
+	// At most one of the two parameters may be given.
 	if err := checkSelection(c, 0, "LoadBalancerArns", "Names"); err != nil {
 		return err
 	}
@@ -131,6 +133,7 @@ func setSecurityGroups(c *call, in *model.SetSecurityGroupsInput, out *model.Set
 
 func setIPAddressType(c *call, in *model.SetIpAddressTypeInput, out *model.SetIpAddressTypeOutput) error {
 	out.IpAddressType = in.IpAddressType
+	// The transaction validates and saves changes to c.Resource when the action returns.
 	applyAddressType(c.Resource.Balancer, in.IpAddressType)
 	return nil
 }

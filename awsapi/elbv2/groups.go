@@ -28,6 +28,8 @@ func createTargetGroup(c *call, in *model.CreateTargetGroupInput, out *model.Cre
 	}
 	g.ByIP, g.HTTP2, g.GRPC = targetType == "ip", version == "HTTP2", version == "GRPC"
 	g.IPv6 = opt.Value(in.IpAddressType) == ipv6
+	// HideClient is the inverse of preserve_client_ip, which defaults to off for TLS, and for TCP with IP or IPv6
+	// targets.
 	g.HideClient = (g.ByIP || g.IPv6) && g.Protocol == balancer.TCP || g.Protocol == balancer.TLS
 	if g.ToBalancer = targetType == "alb"; g.ToBalancer {
 		g.SetCheckProtocol(balancer.HTTP)
@@ -38,6 +40,7 @@ func createTargetGroup(c *call, in *model.CreateTargetGroupInput, out *model.Cre
 	if g.GRPC { // every server responds to an unknown method with UNIMPLEMENTED
 		g.HTTP2, g.Check.Path, g.Check.Codes = true, "/AWS.ALB/healthcheck", "12"
 	}
+	// Keep the default timeout below the requested interval.
 	if interval := in.HealthCheckIntervalSeconds; interval != nil && *interval <= g.Check.TimeoutSeconds {
 		g.Check.TimeoutSeconds = *interval - 1
 	}
@@ -83,6 +86,7 @@ func applyHealthCheck(g *balancer.TargetGroup, in *model.ModifyTargetGroupInput)
 }
 
 func modifyTargetGroup(c *call, in *model.ModifyTargetGroupInput, out *model.ModifyTargetGroupOutput) error {
+	// The transaction validates and saves changes to c.Resource when the action returns.
 	err := applyHealthCheck(c.Resource.Group, in)
 	out.TargetGroups = encodeGroups(c, c.Resource.Group)
 	return err
@@ -93,10 +97,13 @@ func deleteTargetGroup(c *call, _ *model.DeleteTargetGroupInput, _ *model.Delete
 }
 
 func describeTargetGroups(c *call, in *model.DescribeTargetGroupsInput, out *model.DescribeTargetGroupsOutput) error {
+	// At most one of these parameters may be given.
 	if err := checkSelection(c, 0, "LoadBalancerArn", "TargetGroupArns", "Names"); err != nil {
 		return err
 	}
+	// Try maps a function over a slice, stopping at the first error.
 	all, err := elbserver.Try(in.Names, c.GroupNamed)
+	// Balancer is set if the request has a LoadBalancerArn.
 	if b := c.Resource.Balancer; b != nil {
 		all, err = elbserver.Try(b.TargetGroups(), c.Group)
 	}

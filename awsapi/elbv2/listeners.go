@@ -27,6 +27,7 @@ func createListener(c *call, in *model.CreateListenerInput, out *model.CreateLis
 	}); err != nil {
 		return err
 	}
+	// The transaction validates and saves changes to c.Resource when the action returns.
 	r.Listener = r.Balancer.AddListener(l)
 	out.Listeners, err = encodeListeners(c, r)
 	return err
@@ -74,6 +75,7 @@ func deleteListener(c *call, _ *model.DeleteListenerInput, _ *model.DeleteListen
 
 func describeListeners(c *call, in *model.DescribeListenersInput, out *model.DescribeListenersOutput) error {
 	all, err := findAll(c, balancer.KindListener, in.ListenerArns)
+	// Exactly one parameter must be given. A LoadBalancerArn has already been loaded into c.Resource.
 	if err := cmp.Or(checkSelection(c, 1, "LoadBalancerArn", "ListenerArns"), err); err != nil {
 		return err
 	}
@@ -166,6 +168,7 @@ func describeListenerCertificates(
 		}
 	}
 	out.Certificates, out.NextMarker, err = elbserver.Page(c, all, func(m model.Certificate) string {
+		// The default certificate sorts first, because "false" precedes "true".
 		return fmt.Sprint(!*m.IsDefault, path.Base(*m.CertificateArn))
 	})
 	return err

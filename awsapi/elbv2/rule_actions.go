@@ -70,6 +70,7 @@ func decodeForward(c *call, in model.Action, a *balancer.Action) (err error) {
 			return balancer.Invalid("Target group stickiness duration must be between 1 and 604800 seconds")
 		}
 	} else {
+		// The duration has no effect, but is kept for Describe to return.
 		a.UnusedStickySeconds = opt.Value(sticky.DurationSeconds)
 	}
 	for _, t := range groups {

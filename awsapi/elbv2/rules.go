@@ -28,6 +28,7 @@ func createRule(c *call, in *model.CreateRuleInput, out *model.CreateRuleOutput)
 	if err := c.TagNew(&r.Rule.Tags); err != nil {
 		return err
 	}
+	// The transaction validates and saves changes to c.Resource when the action returns.
 	r.Listener.Rules = append(r.Listener.Rules, r.Rule)
 	out.Rules = encodeRules(c, r)
 	return nil
@@ -91,6 +92,7 @@ func setRulePriorities(c *call, in *model.SetRulePrioritiesInput, out *model.Set
 
 func describeRules(c *call, in *model.DescribeRulesInput, out *model.DescribeRulesOutput) error {
 	all, err := findAll(c, balancer.KindRule, in.RuleArns)
+	// Exactly one parameter must be given. A ListenerArn has already been loaded into c.Resource.
 	if err := cmp.Or(checkSelection(c, 1, "ListenerArn", "RuleArns"), err); err != nil {
 		return err
 	}
@@ -100,6 +102,7 @@ func describeRules(c *call, in *model.DescribeRulesInput, out *model.DescribeRul
 		}
 	}
 	all, out.NextMarker, err = elbserver.Page(c, all, func(r balancer.Resource) string {
+		// The default rule has priority 0, but sorts last.
 		return fmt.Sprintf("%05d%s", cmp.Or(r.Rule.Priority, 99999), r.Rule.ID)
 	})
 	out.Rules = encodeRules(c, all...)
@@ -144,9 +147,11 @@ func decodeCondition(in model.RuleCondition) (balancer.Condition, error) {
 		balancer.FieldHeader: opt.Value(in.HttpHeaderConfig).RegexValues,
 	}
 	c.Values, c.Regexes = values, regexes[c.Field]
+	// Host and path conditions may give their values at the top level instead.
 	if len(c.Values)+len(c.Regexes) == 0 && (c.Field == balancer.FieldHost || c.Field == balancer.FieldPath) {
 		c.Values, c.Regexes = in.Values, in.RegexValues
 	}
+	// foreign is true if the request has values that this condition's field would not use.
 	foreign := in.Values != nil && !slices.Equal(in.Values, c.Values) ||
 		in.RegexValues != nil && !slices.Equal(in.RegexValues, c.Regexes) ||
 		c.Query != nil && c.Field != balancer.FieldQuery || c.Header != "" && c.Field != balancer.FieldHeader

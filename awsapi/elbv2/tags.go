@@ -10,6 +10,8 @@ import (
 )
 
 func addTags(c *call, in *model.AddTagsInput, _ *model.AddTagsOutput) error {
+	// The empty kind accepts any resource type. The transaction saves changes to the loaded resources when the action
+	// returns.
 	all, err := findAll(c, "", in.ResourceArns)
 	if err != nil {
 		return err
@@ -44,6 +46,8 @@ func describeTags(c *call, in *model.DescribeTagsInput, out *model.DescribeTagsO
 
 func encodeTag(p tags.Tag) model.Tag { return model.Tag{Key: &p.Key, Value: &p.Value} }
 
+// tagAction translates a Resource Groups Tagging API change into an action and its input. It returns "" for a resource
+// of another API.
 func tagAction(change awshttp.TagChange) (string, any) {
 	if strings.Count(change.Resource.Resource, "/") < 2 { // a classic load balancer
 		return "", nil

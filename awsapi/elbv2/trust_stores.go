@@ -77,6 +77,7 @@ func file(bucket, key, version *string) balancer.File {
 func readBundle(c *call, bucket, key, version *string) ([]model.TrustStore, error) {
 	bundle, err := c.ReadFile(file(bucket, key, version), "CaCertificatesBundleNotFound")
 	if err == nil {
+		// The transaction saves changes to c.Resource when the action returns.
 		err = c.Resource.TrustStore.SetAuthorities(bundle)
 	}
 	return encodeTrustStores(c, c.Resource.TrustStore), err
@@ -87,6 +88,7 @@ func deleteTrustStore(c *call, _ *model.DeleteTrustStoreInput, _ *model.DeleteTr
 }
 
 func describeTrustStores(c *call, in *model.DescribeTrustStoresInput, out *model.DescribeTrustStoresOutput) error {
+	// At most one of the two parameters may be given.
 	if err := checkSelection(c, 0, "TrustStoreArns", "Names"); err != nil {
 		return err
 	}
@@ -155,6 +157,7 @@ func addTrustStoreRevocations(
 		if err := s.AddRevocations(text); err != nil {
 			return err
 		}
+		// CloudFormation chooses the ID in advance, so that it can find the list after a lost response.
 		if id, err := strconv.ParseInt(c.Preset.ID, 10, 64); err == nil {
 			s.Revocations[len(s.Revocations)-1].ID = id
 		}

@@ -30,6 +30,7 @@ func (s *server) createAccessKey(
 	if cmp.Or(in.id, in.secret) != nil && !c.Operator {
 		return nil, invalidInput("Only the operator can choose an access key.")
 	}
+	// CloudFormation passes a key chosen in advance through ctx. Empty values are generated.
 	id, secret := cmp.Or(val(in.id), preset.Of(ctx).ID), cmp.Or(val(in.secret), preset.Of(ctx).Secret)
 	k, err := s.iam.CreateAccessKey(ctx, c.Account(), c.target.Name, id, iam.NewSecret(secret))
 	return &model.CreateAccessKeyResponse{AccessKey: &model.AccessKey{
@@ -72,6 +73,7 @@ func (s *server) getAccessKeyLastUsed(
 }
 
 func (s *server) lastUsed(ctx context.Context, c *call, key string) *model.AccessKeyLastUsed {
+	// uses always has an entry for each service, most recent first.
 	if u := c.uses(ctx, key)[0]; !u.Time.IsZero() {
 		return &model.AccessKeyLastUsed{LastUsedDate: &u.Time, ServiceName: &u.Service, Region: &s.region}
 	}

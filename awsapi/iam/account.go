@@ -27,6 +27,7 @@ func (s *server) listAccountAliases(
 ) (*model.ListAccountAliasesResponse, error) {
 	a, err := s.iam.Account(ctx, c.Account())
 	out := new(model.ListAccountAliasesResponse)
+	// An account has at most one alias; Fields turns "" into an empty list.
 	out.AccountAliases, out.IsTruncated, out.Marker = page(c, strings.Fields(a.Alias), same, same)
 	return out, err
 }
@@ -62,6 +63,7 @@ func (s *server) getAccountSummary(
 ) (*model.GetAccountSummaryResponse, error) {
 	a, err := s.iam.Account(ctx, c.Account())
 	root, absent := s.iam.User(ctx, a.ID, "arn:aws:iam::"+a.ID+":root") // the operator may have deleted it
+	// recordLookupError ignores a missing entity, but fails the call if the metadata store was unreadable.
 	c.recordLookupError(absent)
 	m := map[string]int{
 		"GroupsPerUserQuota": iam.MaxGroupsOfUser, "AccessKeysPerUserQuota": iam.MaxAccessKeys,
@@ -92,6 +94,7 @@ func (s *server) getAccountSummary(
 		"InstanceProfiles": iam.KindInstanceProfile, "ServerCertificates": iam.KindCertificate,
 	} {
 		m[name], m[name+"Quota"] = len(c.entities(ctx, k)), k.Quota()
+		// Users, groups and roles are the kinds that hold policies.
 		if k <= iam.KindRole {
 			m[k.Title()+"PolicySizeQuota"], m["AttachedPoliciesPer"+k.Title()+"Quota"] =
 				k.InlineQuota(), iam.MaxAttachedPolicies

@@ -40,6 +40,7 @@ func kindOfARN(arn string) iam.Kind {
 // admit returns an error if the caller may not perform the action. Only a caller who has the permission learns that the
 // entity is missing.
 func (on resource) admit(ctx context.Context, c *call) (err error) {
+	// Validate the marker here, so that list actions need not.
 	if _, err := awshttp.NewPager[any]("", c.Input().Get("Marker"), 1, invalid("Invalid Marker.")); err != nil {
 		return err
 	}
@@ -55,11 +56,13 @@ func (on resource) admit(ctx context.Context, c *call) (err error) {
 	if c.Action == "ChangePassword" {
 		a, absent := c.iam.Account(ctx, c.Account())
 		c.recordLookupError(absent)
+		// The account's password policy can allow this action without an IAM policy.
 		c.authorized.Granted = val(a.Passwords).UsersMayChange
 	}
 	if c.readErr != nil {
 		return c.readErr
 	}
+	// Creating an entity with tags also requires its Tag action.
 	if err = c.authorize(ctx, c.Action, c.authorized.Resource); err == nil && c.creates() &&
 		c.Input().Values("Tags.member.*.Key") != nil {
 		err = c.authorize(ctx, "Tag"+strings.TrimPrefix(c.target.Kind.Title(), "Virtual"), c.authorized.Resource)
@@ -120,6 +123,7 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	case on == "task":
 		c.authorized.Resource, err = c.iam.LinkedRoles.RoleOfTask(c.Account(), c.Input().Get("DeletionTaskId"))
 		return err
+	// A list action, whose resource is a type with a trailing slash.
 	case k == 0:
 		c.authorized.Resource = "arn:aws:iam::" + c.Account() + ":" + string(on) +
 			strings.TrimPrefix(c.Input().Get("PathPrefix"), "/")

@@ -30,6 +30,7 @@ func (s *server) getSSHPublicKey(
 	ctx context.Context, c *call, in *model.GetSSHPublicKeyRequest,
 ) (*model.GetSSHPublicKeyResponse, error) {
 	u, err := s.iam.User(ctx, c.Account(), c.target.Name)
+	// PublicKeys holds both SSH keys and signing certificates. Here and below, true selects SSH keys.
 	i, missing := iam.FindPublicKey(u.PublicKeys, true, *in.SSHPublicKeyId)
 	if missing != nil {
 		return nil, cmp.Or(err, missing)

@@ -51,6 +51,7 @@ func (c *call) translate(name, value string) (string, string) {
 	switch {
 	case value == "false" && (name == "IsRecursive" || name == "ShowExtra"),
 		name == "verbose" && c.Action == "UpdateAssumeRolePolicy":
+		// An empty name drops the parameter.
 		name = ""
 	case strings.HasPrefix(name, "ClientIdList."):
 		name = strings.Replace(name, "Id", "ID", 1)
@@ -117,6 +118,7 @@ func (c *call) delegate(ctx context.Context) error {
 	} else if !root.Root {
 		return errs.New(errs.NotFound, "NoSuchEntity", "The account %s cannot be found.", name)
 	}
+	// This copies the audit record to the target account. The original request keeps the real caller.
 	c.Who.Owners.Add(a.ID)
 	delegated := *c.Request
 	delegated.Who, c.Request = root, &delegated

@@ -35,6 +35,7 @@ func (s *server) listPolicies(
 ) (*model.ListPoliciesResponse, error) {
 	scope, usage := val(in.Scope), val(in.PolicyUsageFilter)
 	all := slices.DeleteFunc(c.managedPolicies(ctx), func(p iam.ManagedPolicy) bool {
+		// Bounded counts the uses as a permissions boundary.
 		return scope == "AWS" && !p.AWS || scope == "Local" && p.AWS ||
 			val(in.OnlyAttached) && p.Attached+p.Bounded == 0 ||
 			usage == "PermissionsBoundary" && p.Bounded == 0 || usage == "PermissionsPolicy" && p.Attached == 0

@@ -32,6 +32,7 @@ func (c *call) guardOwnDevices(ctx context.Context) error {
 	switch {
 	case err != nil || !u.HasMFA || c.Who.MFAPresent() || c.Operator:
 		return err
+	// Owner marks the account's root user.
 	case u.Owner:
 		return errs.New(errs.Denied, iam.AccessDenied,
 			"The root user has an MFA device, so only a session with MFA can call %s for the root user.", c.Action)
@@ -45,6 +46,7 @@ func (c *call) guardOwnDevices(ctx context.Context) error {
 func (s *server) createVirtualMFADevice(
 	ctx context.Context, c *call, in *model.CreateVirtualMFADeviceRequest,
 ) (*model.CreateVirtualMFADeviceResponse, error) {
+	// Do not send the seed over plain HTTP to another machine.
 	if err := c.Origin.RefuseIfExposed("The seed of an MFA device"); err != nil {
 		return nil, err
 	}

@@ -104,6 +104,7 @@ func (s *server) deleteAccountPasswordPolicy(
 
 // setLogin changes the user's login profile. It rejects a password sent over a connection that others could read.
 func (c *call) setLogin(ctx context.Context, l iam.Login) error {
+	// An exposed origin is plain HTTP from another machine.
 	if err := c.Origin.RefuseIfExposed("A password"); err != nil && !l.Password.IsZero() {
 		return err
 	}

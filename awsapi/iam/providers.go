@@ -13,6 +13,7 @@ import (
 func (s *server) createOpenIDConnectProvider(
 	ctx context.Context, c *call, in *model.CreateOpenIDConnectProviderRequest,
 ) (*model.CreateOpenIDConnectProviderResponse, error) {
+	// Local allows a provider at a non-public address, which only a root user may create.
 	p, err := s.iam.CreateProvider(ctx, c.Account(), oidc.Provider{
 		URL: *in.Url, ClientIDs: in.ClientIDList, Thumbprints: in.ThumbprintList, Local: c.Who.Root,
 	}, decodeTags(in.Tags))

@@ -46,6 +46,7 @@ func (s *server) getCredentialReport(
 	switch a, err := s.iam.Account(ctx, c.Account()); {
 	case err != nil:
 		return nil, err
+	// Reported is the Unix epoch if no report was ever requested.
 	case a.Reported.Unix() == 0:
 		return nil, &queryerr.Error{
 			Status: 410, Code: "ReportNotPresent",
@@ -96,6 +97,7 @@ func (s *server) reportRow(ctx context.Context, c *call, u iam.User, name string
 		name, u.ARN, date(u.Created), strconv.FormatBool(u.Login != nil), used, date(val(u.Login).Changed), date(next),
 		strconv.FormatBool(u.HasMFA),
 	}
+	// The report always has columns for two keys and two certificates, so pad both lists.
 	for _, id := range append(u.AccessKeys, "", "")[:2] {
 		k, err := s.iam.AccessKey(ctx, id)
 		c.recordLookupError(err)
@@ -132,6 +134,7 @@ func (s *server) lookupJob(
 	ctx context.Context, c *call, id string,
 ) (of iam.Entity, actors []iam.Entity, created time.Time, err error) {
 	entity, at, _ := strings.Cut(id, "-")
+	// 44 bits of milliseconds keep a forged time within four-digit years.
 	millis, err := strconv.ParseInt(at, 10, 44)
 	of, absent := s.iam.EntityByID(ctx, c.Account(), entity)
 	c.recordLookupError(absent)
@@ -239,6 +242,7 @@ func (s *server) listPoliciesGrantingServiceAccess(
 }
 
 func encodeGrant(g iam.Grant) model.PolicyGrantingServiceAccess {
+	// Only inline policies have a holder. A managed policy's Name is its ARN.
 	if g.Holder.Kind == 0 {
 		return model.PolicyGrantingServiceAccess{
 			PolicyName: encodeAttached(g.Name).PolicyName, PolicyType: new("MANAGED"), PolicyArn: &g.Name,

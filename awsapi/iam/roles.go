@@ -62,6 +62,7 @@ func (s *server) updateRoleDescription(
 }
 
 func (s *server) roleLastUsed(ctx context.Context, c *call, id string) *model.RoleLastUsed {
+	// uses always has an entry for each service, most recent first.
 	if u := c.uses(ctx, id)[0]; !u.Time.IsZero() {
 		return &model.RoleLastUsed{LastUsedDate: &u.Time, Region: &s.region}
 	}

@@ -23,6 +23,7 @@ const (
 func (s *server) simulatePrincipalPolicy(
 	ctx context.Context, c *call, in *model.SimulatePrincipalPolicyRequest,
 ) (*model.SimulatePolicyResponse, error) {
+	// The principal is passed in c.target, which authorization resolved from PolicySourceArn.
 	return s.simulateCustomPolicy(ctx, c, &model.SimulateCustomPolicyRequest{
 		PolicyInputList: in.PolicyInputList, PermissionsBoundaryPolicyInputList: in.PermissionsBoundaryPolicyInputList,
 		ActionNames: in.ActionNames, ResourceArns: in.ResourceArns, ResourcePolicy: in.ResourcePolicy,
@@ -46,6 +47,7 @@ func (s *server) simulateCustomPolicy(
 	if resources == nil {
 		resources = []string{"*"}
 	}
+	// Paginate over indexes of (action, resource) pairs, so that only this page is evaluated.
 	var pairs []int
 	for i := range len(in.ActionNames) * len(resources) {
 		pairs = append(pairs, i)

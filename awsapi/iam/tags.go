@@ -93,6 +93,7 @@ func (s *server) untagServerCertificate(
 	return nil, s.iam.Untag(ctx, c.target, in.TagKeys)
 }
 
+// tagAction translates a Resource Groups Tagging API change into an action of this service and its input.
 func tagAction(change awshttp.TagChange) (string, any) {
 	kind, _, _ := strings.Cut(change.Resource.Resource, "/")
 	title := map[string]string{

@@ -25,6 +25,7 @@ func (s *server) getUser(ctx context.Context, c *call, _ *model.GetUserRequest) 
 
 func (s *server) listUsers(ctx context.Context, c *call, _ *model.ListUsersRequest) (*model.ListUsersResponse, error) {
 	all, err := s.iam.ListUsers(ctx, c.Account())
+	// Owner marks the root user, which is not an IAM user.
 	all = slices.DeleteFunc(all, func(u iam.User) bool { return u.Owner })
 	out := new(model.ListUsersResponse)
 	out.Users, out.IsTruncated, out.Marker = page(c, underPathPrefix(c, all), byName, encodeUser)

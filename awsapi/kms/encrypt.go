@@ -30,6 +30,7 @@ func (s *service) decryptionKey(
 ) (named call, err error) {
 	if name != "" {
 		named, err = s.key(ctx, r, name, u)
+		// Asymmetric ciphertexts do not identify their key, so use the named one.
 		if err != nil || u.Algorithm != kms.Symmetric || named.key.Usage == kms.ForEncryption &&
 			!named.key.IsSymmetric() {
 			return named, err
@@ -44,6 +45,7 @@ func (s *service) decryptionKey(
 	case err != nil, k.ID == named.key.ID:
 		return named, err
 	}
+	// Require permission on the ciphertext's key before revealing that it differs from the named key.
 	if err = require(r, k, name, u); err == nil && name != "" {
 		err = errs.New(errs.Invalid, "IncorrectKeyException",
 			"The key ID in the request does not identify a CMK that can perform this operation.")

@@ -190,6 +190,7 @@ func requireRetiring(r *awsjson.Request, k kms.Key, g kms.Grant) error {
 	if slices.Contains(g.Operations, "RetireGrant") {
 		may = append(may, g.Grantee)
 	}
+	// The grant must name either the caller or the caller's account.
 	named := slices.ContainsFunc(may, func(g kms.Grantee) bool { return g.Is(&r.Who) })
 	if !named && !slices.Contains(may, kms.AccountGrantee(r.Who.AccountID)) {
 		return crossAccountDenied(r, nil)

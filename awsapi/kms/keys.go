@@ -71,6 +71,7 @@ func (s *service) createKey(
 			"This server supports only single-Region keys with the origin %s.", origin)
 	}
 	if in.Policy != "" {
+		// The lockout safety check tests this request against the new policy.
 		later := iam.Request{Action: "kms:PutKeyPolicy", Resource: s.keys.ARN(n.Account, "*"), Context: n.conditionKeys}
 		bypass := opt.Value(in.BypassPolicyLockoutSafetyCheck)
 		if n.Policy, err = s.newPolicy(ctx, n.request, in.Policy, later, bypass); err != nil {

@@ -28,6 +28,7 @@ func (s *service) enableKeyRotation(
 func (s *service) disableKeyRotation(
 	ctx context.Context, c call, in *model.DisableKeyRotationRequest,
 ) (awsjson.None, error) {
+	// A period of 0 disables rotation.
 	return awsjson.None{}, s.keys.SetRotation(ctx, c.key, 0)
 }
 

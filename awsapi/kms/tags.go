@@ -67,6 +67,7 @@ func (s *service) listResourceTags(
 	return &model.ListResourceTagsResponse{Tags: items, NextMarker: next, Truncated: new(next != nil)}, err
 }
 
+// tagAction translates a Resource Groups Tagging API change into an action of this service and its input.
 func tagAction(change awshttp.TagChange) (string, any) {
 	if len(change.Add) == 0 {
 		return "UntagResource", &model.UntagResourceRequest{KeyId: change.Resource.String(), TagKeys: change.Remove}

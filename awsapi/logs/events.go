@@ -71,6 +71,7 @@ func putLogEvents(ctx context.Context, c call, in *model.PutLogEventsRequest) (*
 	rejected := model.RejectedLogEventsInfo{
 		TooOldLogEventEndIndex: opt.NonZero(r.TooOld), ExpiredLogEventEndIndex: opt.NonZero(r.Expired),
 	}
+	// TooNew is the index of the first event that is too new, or the batch length if none is.
 	if r.TooNew < len(in.LogEvents) {
 		rejected.TooNewLogEventStartIndex = &r.TooNew
 	}
@@ -112,6 +113,7 @@ func newQuery(start, end int64, fromHead bool, token string, limit *int) (logsto
 	if token == "" {
 		return q, nil
 	}
+	// The token's position replaces the start of the range, or its end when reading backward.
 	rest := q.Range
 	direction, at := forward, &rest.From
 	if q.Backward = strings.HasPrefix(token, backward); q.Backward {
@@ -135,6 +137,7 @@ func getLogEvents(ctx context.Context, c call, in *model.GetLogEventsRequest) (*
 	}
 	q.Streams = []string{in.LogStreamName}
 	page, err := c.Read(ctx, c.g, q)
+	// These positions become the backward and forward tokens. page.Rest, if set, is where an unfinished read resumes.
 	before, after := q.From, opt.Or(page.Rest, q.From)
 	if q.Backward {
 		slices.Reverse(page.Events)
@@ -164,6 +167,7 @@ func filterLogEvents(
 		return nil, loggroup.Invalid("The name of a log stream can have at most 512 characters.")
 	}
 	last := min(cmp.Or(opt.Value(in.EndTime), logstore.EndOfTime), logstore.EndOfTime)
+	// Unlike in GetLogEvents, EndTime is inclusive.
 	q, err := newQuery(opt.Value(in.StartTime), last+1, opt.Or(in.StartFromHead, true), in.NextToken, in.Limit)
 	if err != nil {
 		return nil, err

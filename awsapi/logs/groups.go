@@ -28,6 +28,7 @@ func createLogGroup(ctx context.Context, c call, in *model.CreateLogGroupRequest
 	}
 	c.g.Tags = preset.Of(ctx).Tags
 	c.g.Class, c.g.Protected = cmp.Or(in.LogGroupClass, c.g.Class), opt.Value(in.DeletionProtectionEnabled)
+	// Tagging also saves the new group.
 	return changeTags(ctx, c, in)
 }
 
@@ -127,6 +128,7 @@ func describeLogGroups(
 func listLogGroups(_ context.Context, c call, in *model.ListLogGroupsRequest) (*model.ListLogGroupsResponse, error) {
 	parts := strings.Split(in.LogGroupNamePattern, "|")
 	page, next, err := pageOf(in.NextToken, in.Limit, c.groups(""), func(g *loggroup.Group) bool {
+		// Prepending "^" makes a pattern that starts with "^" match only as a prefix.
 		return matchesFilter(in.LogGroupClass, g.Class) &&
 			slices.ContainsFunc(parts, func(part string) bool { return strings.Contains("^"+g.Name, part) })
 	})
@@ -173,6 +175,7 @@ func listTagsLogGroup(
 	return &model.ListTagsLogGroupResponse{Tags: maps.Collect(maps.All(c.g.Tags))}, nil
 }
 
+// tagAction translates a Resource Groups Tagging API change into an action of this service and its input.
 func tagAction(change awshttp.TagChange) (string, any) {
 	name := change.Resource.String()
 	if len(change.Add) == 0 {

@@ -49,6 +49,7 @@ func describeResourcePolicies(
 
 func (c *call) policies(in *model.DescribeResourcePoliciesRequest) ([]loggroup.Policy, *string, error) {
 	type row = []loggroup.Policy
+	// c.g has no name if the request names no log group; then list the policies of all groups.
 	if in.PolicyScope == "RESOURCE" && c.g.Name == "" {
 		page, next, err := pageOf(in.NextToken, in.Limit, func(after string) iter.Seq2[table.Row[row], error] {
 			return loggroup.GroupPolicies(c.tx, after)

@@ -125,6 +125,7 @@ func (c *call) nameOf(identifier string) string {
 func (c *call) find(r *awsjson.Request, in any) (err error) {
 	name := awshttp.Text(in, "LogGroupName")
 	identifier := cmp.Or(awshttp.Text(in, "LogGroupIdentifier"), awshttp.Text(in, "ResourceArn"))
+	// Names have at most 512 characters, so a truncated name still matches no group.
 	if c.g, err = loggroup.Load(c.tx, fmt.Sprintf("%.513s", cmp.Or(name, c.nameOf(identifier)))); err != nil {
 		return err
 	}
@@ -155,6 +156,7 @@ func (c *call) find(r *awsjson.Request, in any) (err error) {
 
 // requireAny requires that one of the actions is allowed on one of the resources, and that none is denied explicitly.
 func requireAny(r *awsjson.Request, q iam.Request, resources []string, actions ...string) {
+	// left counts the pairs not yet denied. An implicit denial fails the call only if it is the last.
 	left := len(resources) * len(actions)
 	for _, q.Action = range actions {
 		for _, q.Resource = range resources {

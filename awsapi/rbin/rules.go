@@ -62,6 +62,7 @@ func (s *service) encodeRule(r *awsjson.Request, rule *records.Rule) *model.GetR
 		ResourceTags:    encodeResourceTags(rule.Include), ExcludeResourceTags: encodeResourceTags(rule.Exclude),
 		ResourceType: new(typeOf(rule)), Status: new("available"), LockState: opt.NonZero(rule.LockState(now)),
 	}
+	// The rule is locked, or still within its unlock delay.
 	if rule.CheckUnlocked(now) != nil {
 		out.LockConfiguration = &model.LockConfiguration{
 			UnlockDelay: &model.UnlockDelay{UnlockDelayValue: &rule.UnlockDays, UnlockDelayUnit: "DAYS"},

@@ -112,6 +112,7 @@ func (s *service) change(ctx context.Context, c call, f func(*records.Rule) erro
 	return s.encodeRule(c.Request, rule), nil
 }
 
+// tagAction translates a Resource Groups Tagging API change into an action of this service and its input.
 func tagAction(change awshttp.TagChange) (string, any) {
 	if len(change.Add) == 0 {
 		return "UntagResource", &model.UntagResourceRequest{ResourceArn: change.Resource.String(),

@@ -124,6 +124,7 @@ func (s service) createHealthCheck(
 	case err != nil:
 	case i < 0:
 		err = s.zones.PutCheck(l.tx, c)
+	// A retry with the same caller reference and settings returns the existing check.
 	case reflect.DeepEqual(l.all[i].CheckConfig, c.CheckConfig):
 		c = l.all[i]
 	default:

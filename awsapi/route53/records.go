@@ -118,6 +118,7 @@ func findChange(_ context.Context, r *awsjson.Request, in *model.GetChangeReques
 	id, c := bare(in.Id), change{account: r.Who.AccountID}
 	require(r, "change/"+id, nil, in)
 	_, _ = fmt.Sscanf(id, "C%14X", &c.micros) // a malformed ID fails the comparison below
+	// The ID holds the private flag only in its checksum, so try both values.
 	for _, c.private = range []bool{false, true} {
 		if c.id() == id {
 			return c, nil

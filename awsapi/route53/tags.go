@@ -97,6 +97,7 @@ func listTagsForResources(
 	return &model.ListTagsForResourcesResponse{ResourceTagSets: opt.Map(all, tagged.encode)}, nil
 }
 
+// tagAction translates a Resource Groups Tagging API change into an action of this service and its input.
 func tagAction(change awshttp.TagChange) (string, any) {
 	kind, id, _ := strings.Cut(change.Resource.Resource, "/")
 	return "ChangeTagsForResource", &model.ChangeTagsForResourceRequest{

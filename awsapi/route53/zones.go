@@ -32,6 +32,7 @@ func loadZone(tx table.Tx, id string) (*hostedzone.Zone, error) {
 }
 
 func findZone[In any](_ context.Context, r *awsjson.Request, in In) (zoneCall, error) {
+	// Each request type has only one of the two fields.
 	id := bare(awshttp.Text(in, "Id") + awshttp.Text(in, "HostedZoneId"))
 	z, err := loadZone(r.Tx, id)
 	require(r, "hostedzone/"+id, opt.Value(z).Tags, in)
@@ -181,6 +182,7 @@ func listHostedZones(
 	_ context.Context, l zoneListing, in *model.ListHostedZonesRequest,
 ) (*model.ListHostedZonesResponse, error) {
 	l.all = slices.DeleteFunc(l.all, func(z *hostedzone.Zone) bool {
+		// The only valid HostedZoneType is PrivateHostedZone.
 		return in.HostedZoneType != "" && !z.Private() ||
 			in.DelegationSetId != "" && z.DelegationSet != bare(in.DelegationSetId)
 	})

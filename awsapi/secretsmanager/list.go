@@ -19,6 +19,7 @@ func sortable(t time.Time) string { return t.UTC().Format("20060102150405.000") 
 
 // descending transforms a sort key so that it sorts in reverse order.
 func descending(position string) string {
+	// The terminator makes a key sort after its extensions once the bytes are inverted.
 	return string(opt.Map([]byte(position+"\x00"), func(b byte) byte { return ^b }))
 }
 
@@ -41,6 +42,7 @@ func (s *service) listSecrets(
 		}
 	}
 	page, next, err := awshttp.Page(all, func(s *secret.Secret) string {
+		// Sorting by name yields the zero time, so the name alone decides.
 		position := sortable(map[string]time.Time{
 			"": s.Created, "created-date": s.Created, "last-accessed-date": s.Accessed, "last-changed-date": s.Changed,
 		}[in.SortBy]) + s.Name
@@ -105,6 +107,7 @@ func (f filter) match(s *secret.Secret) bool {
 		add("tag-key", key)
 		add("tag-value", value)
 	}
+	// A NUL before each term turns a prefix match into a substring search.
 	text := "\x00" + strings.Join(f.terms(have...), "\x00")
 	found := func(prefixes []string) bool {
 		return !slices.ContainsFunc(prefixes, func(p string) bool { return !strings.Contains(text, "\x00"+p) })

@@ -15,6 +15,7 @@ const publicPolicy = "The resource policy grants broad access to the secret."
 func (s *service) putResourcePolicy(
 	ctx context.Context, c call, in *model.PutResourcePolicyRequest,
 ) (*model.PutResourcePolicyResponse, error) {
+	// named records the IDs of the principals in the policy, so that it follows renames and deletions.
 	named, public, err := s.secrets.CheckPolicy(ctx, in.ResourcePolicy)
 	if err != nil {
 		return nil, err

@@ -48,6 +48,7 @@ func (s *service) createSecret(
 	if err := s.change(ctx, c, in.Description, in.KmsKeyId, v); err != nil {
 		return nil, err
 	}
+	// Tagging also saves the new secret.
 	return out, c.Tag(c.tx, decodeTags(in.Tags), nil)
 }
 
@@ -162,6 +163,7 @@ func untagResource(_ context.Context, c call, in *model.UntagResourceRequest) (a
 	return awsjson.None{}, c.Tag(c.tx, nil, in.TagKeys)
 }
 
+// tagAction translates a Resource Groups Tagging API change into an action of this service and its input.
 func tagAction(change awshttp.TagChange) (string, any) {
 	id := change.Resource.String()
 	if len(change.Add) > 0 {

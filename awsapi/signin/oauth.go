@@ -94,6 +94,7 @@ func (s *service) createToken(ctx context.Context, r *awsjson.Request, in *token
 	if err != nil {
 		return nil, invalidRequest("The DPoP proof is not valid: " + err.Error() + ".")
 	}
+	// A refresh needs only a refresh token; an authorization code grant needs only a code and its verifier.
 	if refresh := in.GrantType == "refresh_token"; refresh != (in.RefreshToken != "") || refresh == (in.Code != "") ||
 		refresh == (in.CodeVerifier != "") {
 		return nil, invalidRequest("The grant type needs either a code and a code verifier, or a refresh token.")
@@ -103,6 +104,7 @@ func (s *service) createToken(ctx context.Context, r *awsjson.Request, in *token
 		Verifier: iam.NewSecret(in.CodeVerifier), RefreshToken: iam.NewSecret(in.RefreshToken), DPoPKey: key,
 		Region: s.region, ContextKeys: r,
 	})
+	// The request is unsigned, so name its caller for the audit log.
 	r.Who = c.Principal
 	if err != nil {
 		return nil, oauthError(err)

@@ -39,6 +39,7 @@ func (s *service) rolesOfCode(ctx context.Context, r *awsjson.Request, in *roles
 		Token: iam.NewSecret(in.FlowToken), RedirectURI: in.RedirectURI, State: in.State, Code: iam.NewSecret(in.Code),
 		Source: r.Source(), Context: r.Conditions(),
 	})
+	// The request is unsigned, so set the account whose audit log records it.
 	r.Who.AccountID = account
 	return private(map[string]any{"roles": roles, "identityToken": token.Reveal()}), err
 }

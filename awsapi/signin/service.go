@@ -139,6 +139,7 @@ type passwordRequest struct {
 
 func (s *service) byPassword(ctx context.Context, r *awsjson.Request, in *passwordRequest) (*awsjson.Reply, error) {
 	if err := r.Origin.RefuseIfExposed("A password"); err != nil {
+		// Keep the unverified name, which may be a password, out of the audit log.
 		in.UserName = ""
 		return nil, err
 	}

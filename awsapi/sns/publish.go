@@ -38,6 +38,7 @@ func checkAttributeName(name string) error {
 
 func decodeAttribute(name string, v model.MessageAttributeValue) (a queue.Attribute, err error) {
 	a = queue.Attribute{Type: opt.Value(v.DataType), Value: opt.Value(v.StringValue)}
+	// field names the value field that the type uses; other holds the one that must be empty.
 	field, other := "String", string(v.BinaryValue)
 	if a.Kind() == "Binary" {
 		field, a.Value, other = "Binary", other, a.Value

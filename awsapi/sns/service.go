@@ -170,6 +170,7 @@ func (c *call) require(action string, given tags.Conditions, asOwner bool) error
 	if !own && !slices.Contains(sharedActions, action) ||
 		// Get or Set: the root user can always repair a policy.
 		own && c.Who.Root && strings.HasSuffix(action, "etTopicAttributes") {
+		// Ignore the topic policy, which can neither share this action nor lock out the root user.
 		need.Policy = nil
 	}
 	if asOwner {
@@ -183,6 +184,7 @@ func (c *call) require(action string, given tags.Conditions, asOwner bool) error
 func (c *call) find(parameter, text string, given tags.Conditions) (*call, error) {
 	_, err := c.load(parameter, text)
 	if err == nil {
+		// PublishBatch is authorized as Publish.
 		err = c.require(strings.TrimSuffix(c.Action, "Batch"), given, false)
 	}
 	if err == nil && c.t == nil {

@@ -64,6 +64,7 @@ func confirmSubscription(
 	if err != nil {
 		return nil, err
 	}
+	// Copy the audit record to the topic's owner.
 	c.Who.Owners.Add(c.ref.Account)
 	return &model.ConfirmSubscriptionResponse{SubscriptionArn: new(c.topics.SubscriptionARN(sub))}, nil
 }
@@ -78,6 +79,7 @@ func onSubscription[In any](_ context.Context, c *call, in In) (*call, error) {
 		c.RequireNothing()
 		return c, err
 	}
+	// A subscriber needs only its own identity policies, even for another account's topic.
 	err = c.require(c.Action, nil, c.sub == nil || c.sub.Owner == c.Account())
 	if err == nil && c.sub == nil && c.Action != "Unsubscribe" {
 		err = errNoSubscription

@@ -80,6 +80,7 @@ func addPermission(_ context.Context, c *call, in *model.AddPermissionInput) (*n
 }
 
 func removePermission(_ context.Context, c *call, in *model.RemovePermissionInput) (*none, error) {
+	// A nil grant removes the labeled statement.
 	if _, err := c.t.Policy.Edit(*in.Label, nil); err != nil {
 		return nil, topic.Invalid("Policy Error: %s", errs.Clip(err.Error()))
 	}
@@ -139,6 +140,7 @@ func listTagsForResource(
 	return &model.ListTagsForResourceResponse{Tags: opt.Map(tags.FromMap(c.t.Tags), encode)}, nil
 }
 
+// tagAction translates a Resource Groups Tagging API change into an action of this service and its input.
 func tagAction(change awshttp.TagChange) (string, any) {
 	p := change.Params("Tags.member", "TagKeys.member.%d")
 	p["ResourceArn"] = change.Resource.String()

@@ -38,6 +38,7 @@ func digestOf(attributes map[string]queue.Attribute) *string {
 		a := attributes[name]
 		add(name)
 		add(a.Type)
+		// The transport type is 1 for strings and numbers, and 2 for binary values.
 		b = append(b, 1)
 		if a.Kind() == "Binary" {
 			b[len(b)-1] = 2
@@ -141,6 +142,7 @@ func sendMessageBatch(
 	var ids []*string
 	for _, e := range in.Entries {
 		m, err := c.decodeMessage(e)
+		// An invalid FIFO parameter fails the whole batch; other errors fail only their entry.
 		if refusal, ok := errors.AsType[*errs.E](c.q.CheckOrdering(m)); ok {
 			return nil, queue.Invalid("%s", refusal.Msg)
 		}
@@ -206,6 +208,7 @@ func receiveMessage(ctx context.Context, c call, in *model.ReceiveMessageRequest
 }
 
 func deleteMessage(ctx context.Context, c call, in *model.DeleteMessageRequest) (none, error) {
+	// A Change without a Visibility deletes the message.
 	refusals, err := c.queues.Change(ctx, c.q, queue.Change{Handle: *in.ReceiptHandle})
 	return none{}, cmp.Or(err, cmp.Or(refusals...))
 }

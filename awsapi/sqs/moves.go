@@ -33,6 +33,7 @@ func parseHandle(text string) (h taskHandle, ok bool) {
 func (s *service) findSource(ctx context.Context, r *awsjson.Request, source string, further ...string) (call, error) {
 	ref, _ := s.queues.ParseARN(source)
 	if ref.Account != r.Who.AccountID {
+		// Treat another account's queue as nonexistent.
 		ref = queue.Ref{}
 	}
 	c, err := s.find(ctx, r, ref, nil, further...)

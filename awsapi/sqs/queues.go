@@ -77,11 +77,13 @@ func removePermission(ctx context.Context, c call, in *model.RemovePermissionReq
 }
 
 func (c call) editPolicy(ctx context.Context, label string, g *queue.Grant, refusal string) error {
+	// A nil grant removes the labeled statement.
 	if ok, err := c.q.Policy.Edit(label, g); err != nil {
 		return queue.Invalid("%s", errs.Clip(err.Error()))
 	} else if !ok {
 		return queue.InvalidParameter("Label", label, refusal)
 	}
+	// With no attributes, Set just saves the edited queue.
 	return c.queues.Set(ctx, c.Tx, c.q, nil)
 }
 
@@ -148,6 +150,7 @@ func listQueueTags(_ context.Context, c call, _ *model.ListQueueTagsRequest) (*m
 	return &model.ListQueueTagsResult{Tags: nonEmpty(c.q.Tags)}, nil
 }
 
+// tagAction translates a Resource Groups Tagging API change into an action of this service and its input.
 func tagAction(change awshttp.TagChange) (string, any) {
 	name := new(change.Resource.Account + "/" + change.Resource.Resource)
 	if len(change.Add) == 0 {

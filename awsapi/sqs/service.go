@@ -54,6 +54,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	for name, action := range actions {
 		actions[name] = awsjson.InTransaction(s.queues.Tables, action)
 	}
+	// These actions do not change the queue's record, so they run without a transaction.
 	maps.Copy(actions, map[string]awsjson.Action{
 		"GetQueueUrl":                  awsjson.Do(s.findNamed, getQueueURL),
 		"GetQueueAttributes":           onQueue(s, getQueueAttributes),
@@ -139,6 +140,7 @@ func (s *service) find(
 	}
 	c = call{Request: r, service: s, ref: ref}
 	r.Tx.Account = ref.Account
+	// View is nil for actions that run without a transaction.
 	if r.Tx.View != nil {
 		c.q, err = queue.Load(r.Tx, ref.Name)
 	} else {
@@ -152,6 +154,7 @@ func (s *service) find(
 	if !own && !slices.Contains(sharedActions, need.Action[len("sqs:"):]) ||
 		// Get or Set: the root user can always repair a policy.
 		own && r.Who.Root && strings.HasSuffix(r.Action, "etQueueAttributes") {
+		// Ignore the queue policy, which can neither share this action nor lock out the root user.
 		need.Policy = nil
 	}
 	r.Require(need)

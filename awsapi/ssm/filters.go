@@ -75,6 +75,7 @@ func (all filters) prefix() string {
 // label returns the first label in a Label filter that p has, or "".
 func (all filters) label(p *parameter.Parameter) string {
 	for _, f := range all {
+		// Labels maps each label to a version number, which is never 0.
 		if i := slices.IndexFunc(f.Values, func(label string) bool { return p.Labels[label] != 0 }); i >= 0 &&
 			f.Key == "Label" {
 			return f.Values[i]
@@ -99,6 +100,7 @@ func (all filters) match(p *parameter.Parameter) bool {
 			}
 			return have == wanted || f.Option == "BeginsWith" && strings.HasPrefix(have, wanted)
 		}
+		// A tag filter without values matches any parameter that has the key.
 		if !exists || len(f.Values) > 0 && !slices.ContainsFunc(f.Values, accepts) {
 			return false
 		}

@@ -34,6 +34,7 @@ func (s *service) public(ctx context.Context) (map[string]*model.Parameter, erro
 		return nil, err
 	}
 	for _, name := range slices.Concat(image.AmazonLinuxParameters("x86_64"), image.AmazonLinuxParameters("arm64")) {
+		// The standard Amazon Linux names always resolve, to a placeholder if the operator has published no image.
 		if images[name] == nil {
 			images[name] = &records.Image{ID: records.PlaceholderImage, Created: time.Second.Milliseconds()}
 		}
@@ -50,6 +51,7 @@ func (s *service) public(ctx context.Context) (map[string]*model.Parameter, erro
 
 func (s *service) getPublic(ctx context.Context, c call) (*model.Parameter, error) {
 	all, err := s.public(ctx)
+	// A public parameter has only version 1.
 	if err == nil && (all[c.name] == nil || c.selector != "" && c.selector != "1") {
 		return nil, errs.New(errs.NotFound, "ParameterNotFound", "Parameter %s not found. Of the names below /aws, "+
 			"only those below /aws/service/ can exist. The operator publishes one "+

@@ -23,6 +23,7 @@ func (s *service) getSecret(ctx context.Context, c call, decrypt bool) (*model.P
 		return nil, parameter.Invalid("WithDecryption flag must be True for retrieving a Secret Manager secret.")
 	}
 	in := secrets.GetSecretValueRequest{SecretId: strings.TrimPrefix(c.name, secretPrefix), VersionStage: c.selector}
+	// Version IDs have 32 to 64 characters; such a selector is taken as one.
 	if n := len(c.selector); n >= 32 && n <= 64 {
 		in.VersionId, in.VersionStage = c.selector, ""
 	}

@@ -68,6 +68,7 @@ func listTagsForResource(
 	return &model.ListTagsForResourceResult{TagList: encodeTags(tags.FromMap(c.parameter.Tags))}, nil
 }
 
+// tagAction translates a Resource Groups Tagging API change into an SSM action and its input.
 func tagAction(change awshttp.TagChange) (string, any) {
 	id := new(change.Resource.String())
 	if len(change.Add) > 0 {

@@ -1,5 +1,5 @@
-// Package sts implements the STS actions. An action is a typed function and a row in [New]. core/identity/iam decides
-// who gets a session, because policies of other accounts may allow it.
+// Package sts implements the STS actions. An action is a typed function and an entry in open's table. core/identity/iam
+// decides who gets a session, because policies of other accounts may allow it.
 package sts
 
 import (
@@ -38,6 +38,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 		"GetCallerIdentity":          queryserver.Handler(anybody, s.getCallerIdentity),
 	}
 	run := func(ctx context.Context, c *call) (queryserver.Result, error) {
+		// This matches credentials from GetSessionToken and GetFederationToken; the latter have no UserName.
 		if c.Who.Temporary() && c.Who.RoleName == "" && !c.Who.SignedIn() && c.Action != "GetCallerIdentity" &&
 			(c.Action != "AssumeRole" || c.Who.UserName == "") {
 			// Federated users may only ask who they are. Sessions of users may also assume roles.

@@ -60,6 +60,7 @@ func (c *collector[T]) add(item T, position string) {
 	}
 	c.items[position] = item
 	if len(c.items) > 4*pageSize {
+		// Keep one item beyond the page, so that the pager knows that another page follows.
 		c.last = slices.Sorted(maps.Keys(c.items))[c.limit]
 		maps.DeleteFunc(c.items, func(position string, _ T) bool { return position > c.last })
 	}
@@ -76,6 +77,7 @@ func (c *collector[T]) page() ([]T, *string) {
 // hasType reports whether a resource matches a filter of the form service[:type].
 func hasType(a arn.ARN, filter string) bool {
 	service, wanted, _ := strings.Cut(filter, ":")
+	// A bucket's ARN has no resource type.
 	if a.Service == "s3" && wanted == "bucket" {
 		wanted = ""
 	}
@@ -132,6 +134,8 @@ func (s *service) getResources(
 		services = append(services, service)
 	}
 	after, _ := arn.Parse(c.After)
+	// Skip the services that sort before the token or after a full page. A service may have several sources, so finish
+	// the one being read.
 	reading := ""
 	wanted := func(service string) bool {
 		full := len(c.items) > c.limit && service != reading
@@ -149,6 +153,7 @@ func (s *service) getResources(
 		}
 	})
 	items, next := c.page()
+	// Cut the page at TagsPerPage tags, but always return at least one resource.
 	for n, count := 0, 0; in.TagsPerPage != nil && n < len(items); n++ {
 		if count += len(items[n].Tags); count > *in.TagsPerPage && n > 0 {
 			items, next = items[:n], c.Token(*items[n-1].ResourceARN)

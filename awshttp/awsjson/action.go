@@ -80,10 +80,12 @@ func (r *Request) Within(ctx context.Context, attempt func() error) error {
 func (r *Request) DecodeInput(in any) error {
 	invalid := errs.Reason(cmp.Or(r.server.api.Invalid, "ValidationException"))
 	switch {
+	// invoked is the ready-made input of an internal call from another service.
 	case r.invoked != nil && reflect.TypeOf(r.invoked) != reflect.TypeOf(in):
 		return fmt.Errorf("awsjson: %s was invoked with a %T, want a %T", r.Action, r.invoked, in)
 	case r.invoked != nil:
 		reflect.ValueOf(in).Elem().Set(reflect.ValueOf(r.invoked).Elem())
+	// A raw data body, such as a snapshot block, has no parameters to decode.
 	case !r.data:
 		if err := r.decode(in, invalid); err != nil {
 			return err
@@ -91,6 +93,7 @@ func (r *Request) DecodeInput(in any) error {
 	}
 	r.input = awshttp.Struct{Value: in}
 	var at, must string
+	// REST actions also take fields from the path, query and headers.
 	if r.routed {
 		at, must = r.decodeLocated(reflect.ValueOf(in).Elem())
 		at = "." + queryerr.Name(at)

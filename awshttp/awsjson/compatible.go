@@ -47,6 +47,7 @@ func (s *Server) cborPath() string { return "/service/" + s.api.Target + "/opera
 // protocolOf detects a request's wire protocol. It relies first on the parts that every signature version covers.
 func (s *Server) protocolOf(fctx *fasthttp.RequestCtx) protocol {
 	switch {
+	// Only REST XML services set Namespace.
 	case s.api.Namespace != "":
 		return xmlProtocol
 	case s.api.Compatible == nil:

@@ -32,6 +32,7 @@ func (x *exception) Error() string { return x.code + ": " + x.message }
 // write encodes x in the service's format: it sets the status of x and the header of the response, and returns the
 // body.
 func (s *Server) write(fctx *fasthttp.RequestCtx, id string, x *exception) []byte {
+	// Only REST XML services set Namespace, and only Aureole's own APIs set Own.
 	if s.api.Namespace != "" {
 		return s.writeXML(id, x)
 	}

@@ -26,6 +26,7 @@ func (flat Flattening) applies(t reflect.Type) bool {
 func (r *Request) decodeForm(in any, invalid errs.Reason) error {
 	d, c, structure := query.NewDecoder(r.form), r.server.api.Compatible, reflect.ValueOf(in).Elem()
 	c.Flat.decodeMembers(d, d.Root(), structure)
+	// SQS clients may post to the queue's URL instead of sending QueueUrl.
 	if member := structure.FieldByName(c.PathMember); member.IsValid() && member.IsNil() && len(r.fctx.Path()) > 1 {
 		member.Set(reflect.ValueOf(new(string(r.fctx.Path()))))
 	}

@@ -300,6 +300,7 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 	if m, ok := errors.AsType[*queryauth.Mismatch](err); err != nil && !(ok && m.OtherService && action == nil) {
 		return nil, unauthenticated(err)
 	}
+	// A compressed form hides its Action, so identify the request again after decompression.
 	if err == nil && r.compressed {
 		if err = r.inflate(); err == nil {
 			name, err = s.identify(r, e)
@@ -349,6 +350,7 @@ func (s *Server) identify(r *Request, e *awshttp.Event) (name string, err error)
 		name = s.actionName(r.fctx, string(r.fctx.Request.Header.Peek("X-Amz-Target")))
 	case r.protocol == cborProtocol:
 		_, name, _ = strings.Cut(string(r.fctx.Path()), s.cborPath())
+	// The Query protocol. A compressed form is parsed only after authentication.
 	case !r.compressed:
 		_, rawQuery := queryauth.Parts(r.fctx)
 		if r.form, err = query.AWS.Parse(rawQuery, r.body); err != nil {

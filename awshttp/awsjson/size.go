@@ -48,6 +48,7 @@ func measureJSON(body string) (steps, longest int) {
 		case c == '[' || c == '{':
 			commas, steps = append(commas, 0), steps+stepsOfContainer
 		case c == ']' || c == '}':
+			// Keep the bottom entry even if the brackets are unbalanced.
 			commas = commas[:max(last, 1)]
 		case c == ',':
 			commas[last]++
@@ -62,6 +63,7 @@ func measureCBOR(body string) (steps int) {
 	const byteString, textString, array, pairs = 2, 3, 4, 5 // major types
 	for body != "" && steps <= iam.RequestSteps {
 		major, argument, size := body[0]>>5, uint64(body[0]&31), 1
+		// 24 to 27 mean that the argument follows in 1, 2, 4 or 8 bytes.
 		if argument >= 24 && argument <= 27 {
 			size, argument = min(1+1<<(argument-24), len(body)), 0
 			for _, b := range []byte(body[1:size]) {

@@ -26,6 +26,7 @@ func decodeXML(body string, in any, invalid errs.Reason) error {
 		}
 		return decodeElement(d, v, "", invalid)
 	})
+	// At the top level, a well-formed document ends with io.EOF.
 	if _, refused := errors.AsType[*errs.E](err); refused {
 		return err
 	} else if !errors.Is(err, io.EOF) || roots == 0 {

@@ -106,6 +106,7 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 	}
 	if !g.isEC2() { // other services report all broken constraints together, and with different wording
 		fmt.Fprintf(b, "d.Check(n, %q, %t, %s)\n", q, g.Shapes[name].requires(m.name), g.constraint(m.Shape))
+		// Check covers the constraints, so drop them from the shape used below.
 		t = &shape{Type: t.Type, Member: t.Member, Value: t.Value}
 	}
 	switch t.Type {
@@ -185,6 +186,7 @@ func (g *generator) encoders() string {
 		}
 		fmt.Fprintf(&b,
 			"// EncodeXML writes the members of the structure.\nfunc (v *%s) EncodeXML(w *queryxml.Writer) {\n", name)
+		// The top-level lists of Describe results are written even when empty.
 		top := strings.HasPrefix(name, "Describe") && strings.HasSuffix(name, "Result") &&
 			!strings.HasSuffix(name, "AttributeResult")
 		for _, m := range g.Shapes[name].Members {

@@ -221,6 +221,7 @@ func (g *generator) enums() string {
 		seen := map[string]bool{}
 		for _, v := range g.Shapes[name].Enum {
 			id := upper(name) + camel(v)
+			// Skip a constant whose name collides with another constant or a type.
 			if seen[id] || g.Shapes[id] != nil {
 				continue
 			}

@@ -103,6 +103,7 @@ func (g *generator) jsonConstraints(s *shape, m *member) string {
 		all = append(all, "required")
 	}
 	t := g.Shapes[m.Shape]
+	// A minimum of 0 matters for numbers, but not for lengths.
 	if t.Min != nil && (*t.Min != 0 || t.Type == "integer" || t.Type == "long") {
 		all = append(all, fmt.Sprintf("min=%.0f", *t.Min))
 	}

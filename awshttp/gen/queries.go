@@ -34,6 +34,7 @@ func (g *generator) queries() string {
 				}
 			}
 		}
+		// The format is the request's fields, ">", and the names of the response's lists.
 		fmt.Fprintf(&b, "case %q:\nreturn %q\n", a, g.fields(op.Input.Shape)+">"+strings.Join(lists, " "))
 	}
 	b.WriteString("}\nreturn \"\"\n}\n")

@@ -94,6 +94,7 @@ func (m *apiModel) since(old *apiModel, name, was, path string, seen map[string]
 		}
 		fmt.Printf("new parameter %s\n", at)
 		line := name + "." + mem.name
+		// Accept false for a new boolean parameter, on the assumption that it changes nothing.
 		if m.Shapes[mem.Shape].Type == "boolean" {
 			line += " false"
 		}

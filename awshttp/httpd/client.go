@@ -22,6 +22,7 @@ func (c Client) Charge(account string) bool {
 	if c.conn == nil || c.conn.l.clients.Accounts == nil {
 		return true
 	}
+	// Pause the stall timer while waiting for the account's limits.
 	defer c.conn.busy.startIf(c.conn.busy.stop())
 	return c.conn.beginCall(account, throttle.Streamed)
 }

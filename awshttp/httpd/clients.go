@@ -36,7 +36,8 @@ type Clients struct {
 func NewClients(conns int, memory int64, shared []netip.Prefix) *Clients {
 	return &Clients{
 		conns: throttle.NewPool[netip.Addr](int64(conns)), memory: throttle.NewPool[netip.Addr](memory),
-		shared:      shared,
+		shared: shared,
+		// The epoch is in the past because a stopwatch reading of 0 means stopped.
 		stopwatches: stopwatches{epoch: time.Now().Add(-time.Second), all: map[*stopwatch]struct{}{}},
 	}
 }
@@ -110,6 +111,7 @@ func Admit(ctx *fasthttp.RequestCtx, account string, kind throttle.Kind) bool {
 	if c == nil || c.l.clients.Accounts == nil {
 		return true
 	}
+	// Pause the stall timer while waiting for the account's limits.
 	defer c.busy.startIf(c.busy.stop())
 	c.admitted = true
 	admitted := c.beginCall(account, kind)
@@ -143,6 +145,7 @@ const smallRequest = 8 << 10
 // be parked. Call [Admit] again before building a large response.
 func Park(ctx *fasthttp.RequestCtx) {
 	if c := connOf(ctx); c != nil {
+		// Completing with size 0 holds no memory for a response.
 		c.call.Complete(0)
 		c.busy.stop()
 		if c.held.Load() <= smallRequest {

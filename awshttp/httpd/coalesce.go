@@ -26,6 +26,7 @@ func Coalesce(ctx *fasthttp.RequestCtx, size int64, send func()) error {
 	if tcp, ok := c.Conn.(*net.TCPConn); ok && tcp.SetNoDelay(false) == nil {
 		defer tcp.SetNoDelay(true) // also sends the last packet
 	}
+	// Only TLS connections gather writes; a non-nil c.gathered makes Write buffer them.
 	if !c.l.plain {
 		buf, ok := c.l.records.Get().(*records)
 		if !ok {

@@ -58,6 +58,7 @@ type conn struct {
 // SetReadDeadline is called by fasthttp when it begins to wait for the next request or for the rest of a header. The
 // previous request has been fully read by then, so this resets the per-request state.
 func (c *conn) SetReadDeadline(t time.Time) error {
+	// headerReceived signals the start of a body with the impossibly long timeout bodyFollows.
 	if t.Sub(c.readLimit) > bodyFollows/2 && !c.readLimit.IsZero() {
 		c.startBody()
 		return nil
@@ -70,6 +71,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	c.busy.stop()
 	c.signer.set(iam.Live{})
 	c.admitted, c.received = false, 0
+	// Between requests, a proxy's connection counts against no client, which is the zero address.
 	if c.forwarded.Addr != nil {
 		c.forwarded = Origin{}
 		c.countTo(netip.Addr{})
@@ -85,6 +87,7 @@ func (c *conn) SetWriteDeadline(time.Time) error { return nil }
 
 func (c *conn) limitRead(t time.Time) error {
 	c.readLimit = t
+	// An earlier socket deadline can stay: Read re-arms it when it fires.
 	if t.IsZero() || (!c.readArmed.IsZero() && !t.Before(c.readArmed)) {
 		return nil
 	}
@@ -165,6 +168,7 @@ func (c *conn) releaseLimits() {
 }
 
 func (c *conn) Read(p []byte) (int, error) {
+	// Waiting for the client neither counts as a server stall nor holds the account's concurrency slot.
 	defer c.busy.startIf(c.busy.stop())
 	c.call.Pause()
 	defer c.call.Resume()
@@ -214,6 +218,7 @@ func (c *conn) write(p []byte) (int, error) {
 		if n == 0 || err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return written, err
 		}
+		// The write timed out after some progress, so force a new deadline and continue.
 		c.writeArmed = time.Time{}
 		if err := c.armWrite(); err != nil {
 			return written, err

@@ -188,6 +188,7 @@ func parseHop(s string) (netip.AddrPort, bool) {
 func (s *Server) admit(ctx *fasthttp.RequestCtx) bool {
 	c := connOf(ctx)
 	if c != nil {
+		// Start the request's stall timer.
 		c.busy.startIf(true)
 	}
 	if c == nil || !c.proxy {
@@ -197,6 +198,7 @@ func (s *Server) admit(ctx *fasthttp.RequestCtx) bool {
 	if c.countTo(s.cfg.Clients.client(c.forwarded.IP())) {
 		return true
 	}
+	// Busy is a serialized HTTP response; parse it into ctx.Response.
 	if ctx.Response.Read(bufio.NewReader(bytes.NewReader(s.cfg.Busy))) != nil {
 		ctx.SetStatusCode(fasthttp.StatusServiceUnavailable)
 	}

@@ -51,6 +51,7 @@ func TakesPipes(ctx *fasthttp.RequestCtx) bool {
 func (c *conn) ReadFrom(r io.Reader) (int64, error) {
 	limited, ok := r.(*io.LimitedReader)
 	if !ok {
+		// The wrapper hides ReadFrom, which io.Copy would otherwise call again.
 		return io.Copy(struct{ io.Writer }{c}, r)
 	}
 	p, ok := limited.R.(*Pipe)
@@ -65,6 +66,7 @@ func (c *conn) ReadFrom(r io.Reader) (int64, error) {
 
 // splice moves n bytes from the pipe to the socket. As with Write, the client must accept some bytes within WriteIdle.
 func (c *conn) splice(fd, n int) (int, error) {
+	// Waiting for the client neither counts as a server stall nor holds the account's concurrency slot.
 	defer c.busy.startIf(c.busy.stop())
 	c.call.Pause()
 	defer c.call.Resume()
@@ -108,6 +110,7 @@ func (c *conn) splice(fd, n int) (int, error) {
 		case sent == before || !errors.Is(err, os.ErrDeadlineExceeded):
 			return sent, err
 		default:
+			// The write timed out after some progress, so force a new deadline and continue.
 			c.writeArmed = time.Time{}
 			if err := c.armWrite(); err != nil {
 				return sent, err

@@ -119,6 +119,7 @@ func (s *Server) ServeTLS(ln net.Listener, c *tls.Config) error { return s.serve
 func (s *Server) serve(ln net.Listener, tc *tls.Config) error {
 	l := newListener(ln, &s.cfg.Limits, s.cfg.Clients, s.cfg.Busy, s.cfg.Logger)
 	if l.plain = tc == nil; !l.plain {
+		// A TLS client could not read the plaintext busy response.
 		l.busy = nil
 	}
 	s.mu.Lock()

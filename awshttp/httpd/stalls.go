@@ -80,6 +80,7 @@ func (c *Clients) Stalls() Stalls {
 // RecordProgress signals that a request with many items has finished an item. Any goroutine of the handler may call it.
 func RecordProgress(ctx *fasthttp.RequestCtx) {
 	if c := connOf(ctx); c != nil {
+		// Restart the stopwatch if it is running.
 		c.busy.startIf(c.busy.stop())
 	}
 }

@@ -47,6 +47,7 @@ func (d *Decoder) Err() error {
 		return queryerr.New(queryerr.UnknownParameter, "The parameter %s is not recognized", names[0])
 	}
 	if n := len(d.broken); n > 0 {
+		// The slice expression yields the plural "s" if n > 1.
 		return queryerr.New(queryerr.ValidationError, "%d validation error%s detected: %s", n, "s"[:min(n-1, 1)],
 			strings.Join(slices.Concat(d.broken[:min(n, MaxNamed)], d.refused), "; "))
 	}
@@ -308,6 +309,7 @@ func (d *Decoder) list(n *Node, name string, flat bool) []*Node {
 		d.long = cmp.Or(d.long, tooMany(kid.path(), len(list), MaxList))
 		return nil
 	}
+	// Renumber the members from 1 in the recorded Input, since clients may leave gaps.
 	for i, member := range list {
 		if number := strconv.Itoa(i + 1); member.name != number {
 			member.rename(kid.inputName + "." + number)
@@ -369,6 +371,7 @@ func (d *Decoder) Struct(n *Node, name string) *Node {
 	if kid == nil {
 		return nil
 	}
+	// Accept an empty value as an absent structure.
 	if kid.set && kid.value == "" {
 		kid.read = true
 	}

@@ -157,6 +157,7 @@ func (f *Form) parse(raw string) error {
 			f.Version = value
 		case name == "ContentType" && value == "JSON" && f.dialect == AWS:
 			f.JSON = true
+		// Package queryauth reads these from the raw request.
 		case ofSignature(name):
 		default:
 			if len(f.params) == MaxParams {

@@ -59,6 +59,7 @@ func (in Input) Names() []string {
 	for i, p := range in.params {
 		names[i] = p.part(0)
 	}
+	// The parameters of one field are adjacent, so no sorting is needed.
 	return slices.Compact(names)
 }
 
@@ -82,6 +83,7 @@ func (in Input) Members() map[string]any {
 
 // nest builds a string, list or structure from params, whose names all share their first offset bytes.
 func nest(params []param, offset int) any {
+	// The whole name has been consumed, so this is a leaf.
 	if offset > len(params[0].name) {
 		return params[0].value
 	}
@@ -94,6 +96,7 @@ func nest(params []param, offset int) any {
 		}
 		value := nest(params[:n], offset+len(part)+1)
 		switch {
+		// In List.member.1, "member" adds no level of nesting.
 		case part == "member":
 			return value
 		case part != "" && part[0] >= '0' && part[0] <= '9':

@@ -154,6 +154,7 @@ func (a *Authenticator) CheckKey(ctx context.Context, fctx *fasthttp.RequestCtx,
 		Method: string(fctx.Method()), RawPath: path, Query: params, Host: string(h.Peek("Host")),
 		Headers: fields(string(h.RawHeaders())), Now: now, BodySHA256: hash,
 	})
+	// There is no key to check. Who reports malformed and missing signatures.
 	if err != nil || !auth.Signed() {
 		return nil
 	}
@@ -172,6 +173,7 @@ func fields(raw string) []sigv4.Field {
 		if line == "" {
 			continue
 		}
+		// Leading whitespace continues the previous field (obsolete line folding).
 		if line[0] == ' ' || line[0] == '\t' {
 			if n := len(list); n > 0 {
 				list[n-1].Value += " " + strings.Trim(line, " \t")

@@ -65,6 +65,7 @@ func From(err error) *Error {
 		return &Error{Code: InternalError, Message: internal, Status: StatusOf(InternalError), Cause: err}
 	}
 	code, translated := signatureCodes[e.Reason]
+	// Apart from this reason and those in signatureCodes, a reason is already an EC2 error code.
 	if e.Reason == budget.Exceeded {
 		code = ResourceLimitExceeded
 	} else if !translated {

@@ -21,6 +21,7 @@ func (s *Server) Invoke(ctx context.Context, caller awshttp.Caller, action strin
 	out, _, e := r.invoke(ctx, func() (*query.Form, error) {
 		return s.service.Dialect.Form(action, input.(map[string]string))
 	})
+	// e is never nil. An empty code means success.
 	if e.Code != "" {
 		return nil, &awshttp.Failure{Status: e.Status, Code: e.Code, Message: e.Message}
 	}
@@ -52,6 +53,7 @@ func (r *exchange) invoke(ctx context.Context, parse func() (*query.Form, error)
 	}()
 	document, failure := r.render(nil, out, err)
 	r.observe(fasthttp.MethodPost, document, len(document), failure)
+	// Some results encode their XML directly. A calling service needs the API model's struct instead.
 	if lazy, ok := out.(interface{ Model() Result }); ok && err == nil && !r.Operator {
 		out = lazy.Model()
 	}

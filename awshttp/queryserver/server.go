@@ -115,7 +115,7 @@ func (r *Request) Translate(f func(name, value string) (string, string)) error {
 	return r.form.Translate(f)
 }
 
-// Input returns the values that Decode has put into the structure. The audit records the same values.
+// Input returns the values that Decode has put into the structure. The audit log records the same values.
 func (r *Request) Input() query.Input { return r.decoder.Input() }
 
 // Hash returns the hash of the parameters, for client tokens.
@@ -255,6 +255,7 @@ func (r *exchange) accept(form *query.Form) bool {
 	r.decoder.HideValues = r.service.HideValues
 	i, known := slices.BinarySearch(r.service.Actions, form.Action)
 	if known {
+		// Otherwise Action stays "Unknown", so observers never see arbitrary client text as the operation.
 		r.Action = r.service.Actions[i]
 	}
 	return known
@@ -301,6 +302,7 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		err = nil // for an unsupported service, InvalidAction is more helpful than a signature error
 	}
 	switch {
+	// Failed authentications are throttled too: their empty account ID is throttle.Anonymous.
 	case !httpd.Admit(r.fctx, r.Who.AccountID, throttle.BufferedFor(r.Who.Root)):
 		return nil, r.throttled()
 	case err != nil && ownScheme:
@@ -354,6 +356,7 @@ func Handler[C Call, In query.Decodable, Out Result](
 			return nil, err
 		}
 		out, err := h(ctx, call, in)
+		// A nil pointer in a Result would not compare equal to nil.
 		if reflect.ValueOf(out).IsNil() {
 			return nil, err
 		}

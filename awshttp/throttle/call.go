@@ -88,11 +88,13 @@ func (c *Call) Begin(g *Gate, account string, kind Kind) bool {
 	if waited {
 		g.Counts.Delayed.Add(1)
 	}
+	// refusals is the counter of the limit that refused the call, or nil if it was admitted.
 	if c.working = refusals == nil; c.working {
 		return true
 	}
 	refusals.Add(1)
 	c.end()
+	// Slots is positive while accounts compete. A call refused for contention has waited already.
 	if refusals != &g.Counts.RefusedContention && g.Counts.Slots.Load() > 0 {
 		time.Sleep(refusalPause)
 	}
@@ -124,6 +126,7 @@ func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 	// Anonymous callers get only small responses, and must not be able to keep each other out.
 	case kind != Streamed && a.id != Anonymous && !acquire(c.buffers, &c.isBuffered, bufferTimeout):
 		refusals = &counts.RefusedConcurrency
+	// The semaphore of concurrency slots has size 0 unless accounts compete for the CPUs.
 	case a.turns.size.Load() > 0 && !acquire(&a.turns, &c.hasSlot, slotTimeout):
 		refusals = &counts.RefusedContention
 	}
@@ -197,6 +200,7 @@ func (c *Call) Reserve(size int, encoded bool) bool {
 	if !c.working {
 		return true
 	}
+	// A response above the limit takes the whole allowance; otherwise it could never be sent.
 	n := min(int64(size), MaxResponseBytes)
 	if !c.memory.TryAcquire(n) {
 		c.pause()

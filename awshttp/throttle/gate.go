@@ -146,6 +146,7 @@ func (g *Gate) Run(ctx context.Context) {
 		var next <-chan time.Time
 		wake := g.wake
 		if g.adjust() {
+			// Ignore wakeups while accounts are active, so that each interval runs its full length.
 			next, wake = time.After(interval), nil
 		}
 		g.processors.keepSpare(g.Counts.Slots.Load() > 0)
@@ -188,6 +189,7 @@ func (g *Gate) adjust() bool {
 		switch {
 		case turns == 0:
 			a.turns.resize(0)
+		// The only competitors are anonymous callers, who must not slow down a real account.
 		case signed == 1 && id != Anonymous:
 			a.turns.resize(unboundedSlots)
 		case a.demand < busiest/4:
@@ -210,6 +212,7 @@ func (g *Gate) nextSlotLimit(now int64, waited bool) int64 {
 		g.pressed = now
 	}
 	switch {
+	// Saturation has just begun: start with two slots per CPU.
 	case load >= 1 && turns == 0:
 		return 2 * int64(g.processors.count)
 	case load >= 1:

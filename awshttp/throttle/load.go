@@ -40,6 +40,7 @@ func (p *processors) load() float64 {
 	metrics.Read(p.sample[:])
 	ready, waits := 0.0, p.sample[0].Value.Float64Histogram()
 	for i, n := range waits.Counts {
+		// Estimate the total wait from each bucket's lower bound. The first bound is -Inf.
 		if least := waits.Buckets[i]; !math.IsInf(least, 0) {
 			ready += least * float64(n) * sampledGoroutines
 		}

@@ -49,6 +49,7 @@ func (s *semaphore) acquire(timeout time.Duration) (admitted, waited bool) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// The caller may have been admitted between the timeout and taking the lock.
 	select {
 	case <-turn:
 		return true, true

@@ -54,6 +54,7 @@ func Accept(fctx *fasthttp.RequestCtx) (*Conn, error) {
 	}
 	c := &Conn{fctx: fctx, response: response{header: http.Header{}}}
 	var err error
+	// InsecureSkipVerify skips the Origin check (see the package comment). It has nothing to do with TLS.
 	if c.ws, err = websocket.Accept(&c.response, r, &websocket.AcceptOptions{InsecureSkipVerify: true}); err != nil {
 		return nil, err
 	}

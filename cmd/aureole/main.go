@@ -15,6 +15,7 @@ import (
 
 func main() {
 	runtime.MemProfileRate = 0 // unless --pprof asks for it: the samples cost half a megabyte
+	// The server re-executes this binary for helper processes. These two calls return unless this is one.
 	confine.Main()
 	proxy.Main()
 	os.Exit(cli.Main(os.Args[1:], os.Environ(), os.Stdin, os.Stdout, os.Stderr))

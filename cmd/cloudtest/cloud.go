@@ -68,6 +68,7 @@ func Run(t *testing.T, test func(*testing.T, *Cloud)) {
 		time.Sleep(time.Until(start))
 		t.Cleanup(dog.feed())
 		c.t, c.Network = t, memnet.New()
+		// Unlike the nodes' addresses, this one is not private. Serve relies on that.
 		c.Client = c.Network.Host(netip.MustParseAddr("203.0.113.1"))
 		t.Cleanup(c.close)
 		test(t, c)

@@ -112,6 +112,7 @@ type clocks struct {
 }
 
 func (c clocks) Clocks() (time.Time, time.Duration) {
+	// Round(0) strips the monotonic reading, which leaves the wall clock.
 	return time.Now().Round(0), time.Since(c.started)
 }
 func (c clocks) Boot() (string, time.Duration) { return c.bootID, time.Since(c.booted) }

@@ -35,6 +35,7 @@ func newWatchdog(stalled func(stacks string)) *watchdog {
 		var seen int64
 		for strikes := 0; testutil.Sleep(ctx, interval); {
 			stacks := ""
+			// Inspect the goroutines only if virtual time has stood still since the last check.
 			if bubble := w.bubble.Load(); bubble != nil && w.seconds.Load() == seen {
 				stacks = blockers(allStacks(), *bubble)
 			}

@@ -48,6 +48,7 @@ func (n *Node) queryAll(
 	ctx context.Context, method peer.Method, request []byte, accept func(response []byte) error,
 ) (missing int) {
 	p := n.Peer()
+	// A standalone server has no peers.
 	if p == nil {
 		return 0
 	}

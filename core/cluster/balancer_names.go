@@ -75,6 +75,7 @@ func (c *nameCache) resolve(name string, mayAsk func() bool, ask func() ([]netip
 		c.names[name] = cachedName{last.addrs, time.Now()}
 	}
 	c.mu.Unlock()
+	// Without a lookup this error stands, and a known name is served from the cache below.
 	addrs, err := last.addrs, errTooManyLookups
 	if due {
 		addrs, err = ask()

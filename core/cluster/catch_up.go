@@ -28,6 +28,7 @@ func (n *Node) ServeCatchUp(catchUp func(context.Context) error) {
 // nodes, and for the compute-only nodes for which concerned returns true. Nodes that are down are skipped.
 func (n *Node) AwaitCopies(ctx context.Context, concerned func(host string) (bool, error)) error {
 	p := n.Peer()
+	// A standalone server has no peers.
 	if p == nil {
 		return nil
 	}

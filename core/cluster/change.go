@@ -60,9 +60,11 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 			return err
 		}
 		if c.Plan {
+			// A dry run discards both changes.
 			r.Nodes, *b = before.Nodes, kv.Batch{}
 			return nil
 		}
+		// The remaining checks do not apply to a dry run. Only a removal continues to saveAudit.
 		refusal = RingError(p.Forecast.Err())
 		if err := cmp.Or(s.checkRemaining(r, was, to), refusal); err != nil || to != membership.Removed {
 			return err
@@ -151,6 +153,7 @@ func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to mem
 	case m.State != membership.Draining:
 		return refuse("is in use; drain it first")
 	}
+	// This is the graceful removal of a draining node, so nothing may still depend on it.
 	if err := s.node.Peer().Check(ctx); err != nil {
 		return err
 	}
@@ -219,6 +222,7 @@ func (s *Service) planChange(
 		return p, errs.New(errs.Conflict, "", "no active node would be left")
 	}
 	for shard := range kv.Shard(s.store.Shards()) {
+		// Count the shards whose voters change.
 		p.Shards += min(1, health.Differences(before.Voters(shard), after.Voters(shard)))
 	}
 	proposal, err := s.ring.Propose(ctx, b, change)
@@ -227,6 +231,7 @@ func (s *Service) planChange(
 	}
 	now, next, plan := s.ring.Ring(), proposal.Ring, proposal.Plan
 	p.Replicas, p.Moves = next.Width(), len(plan.Moves)+len(plan.FragmentMoves)+plan.Pending
+	// Removing devices must leave enough for a write quorum.
 	if len(next.All()) < len(now.All()) && next.Width() < next.Quorum() {
 		return p, errs.New(errs.Conflict, "", "a write needs %d devices, and %d would accept data; promote a "+
 			"draining node, or add a node or a device first", next.Quorum(), next.Width())

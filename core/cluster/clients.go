@@ -76,6 +76,7 @@ func (n *Node) ServeClients(e Endpoint, c Clients) error {
 	if !c.Additional {
 		passed := &proxiedListener{conns: make(chan net.Conn), addr: c.Listener.Addr(), clients: c}
 		passed.lifetime, passed.stop = context.WithCancel(context.Background())
+		// serveClient finds the listener here and feeds it proxied connections.
 		n.passed.Store(c.Name, passed)
 		var serving sync.WaitGroup
 		defer serving.Wait()
@@ -244,6 +245,7 @@ func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([
 		conn.tls = &tls.ConnectionState{Version: uint16(version), CipherSuite: uint16(suite)}
 	}
 	var guest *iam.VPCClient
+	// Trailing fields mean that the client is a guest in a VPC.
 	if len(d.Rest) > 0 {
 		guest = &iam.VPCClient{
 			TCPAddr: net.TCPAddrFromAddrPort(client), VPC: string(d.Bytes()), Endpoint: string(d.Bytes()),
@@ -263,6 +265,7 @@ func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([
 		return nil, errors.New("the calling node does not run that guest")
 	}
 	from, believes := c.Caller(), found.(*proxiedListener).clients.TrustsAddress
+	// Accept the claimed address only if both node and client are on this machine, or TrustsAddress agrees.
 	if local := from.Address.IsLoopback() && client.Addr().IsLoopback(); !local &&
 		(believes == nil || !believes(ctx, from, guest)) {
 		standIn := net.TCPAddrFromAddrPort(netip.AddrPortFrom(placeholderAddress(from.ID), client.Port()))
@@ -281,6 +284,7 @@ func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([
 	defer conn.Close()
 	select {
 	case found.(*proxiedListener).conns <- conn:
+		// Keep the RPC open until the HTTP server closes conn.
 		<-ctx.Done()
 	case <-found.(*proxiedListener).lifetime.Done():
 	}

@@ -140,6 +140,7 @@ func (h HostCalls) serveConnect(ctx context.Context, c *peer.Conn, request []byt
 		return refuse(err)
 	}
 	defer guest.Close()
+	// On cancellation, unblock both copies. Expect(0) times the call out immediately.
 	defer context.AfterFunc(ctx, func() { _ = guest.Close(); c.Expect(0) })()
 	if err := c.Send(nil); err != nil {
 		return nil, err

@@ -41,6 +41,7 @@ func (s *Service) coordinate(ctx context.Context) {
 			Logger:  s.cfg.Logger, Metrics: s.cfg.Controllers,
 		}).Run(ctx)
 	}
+	// applied is the last roster (member list) that was applied successfully.
 	var applied *membership.Roster
 	jobs.Go(func() {
 		run("cluster-roster", pollInterval, func(ctx context.Context) (err error) {
@@ -136,6 +137,7 @@ func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (c
 		return !reported && m.hasDevices(n.ID)
 	})
 	if m.round%computeOnlyRounds == 0 {
+		// The excerpt omits the restricted nodes, which write no blobs.
 		m.computeOnly = m.reports(ctx, roster.Excerpt(func(string) bool { return false }).ComputeOnly())
 		delete(m.computeOnly, m.self)
 	}
@@ -146,6 +148,7 @@ func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (c
 		return a.Started == b.Started
 	})
 	noErrors := maps.EqualFunc(m.observed, now, func(a, b report) bool { return a.RepairErrors == b.RepairErrors })
+	// A change of nodes starts a pass at once. New repair errors start at most one per repairPause.
 	if !sameNodes || !noErrors && allReported && time.Since(m.woken) > repairPause {
 		m.observed, m.woken, noErrors = now, time.Now(), true
 		m.wake()

@@ -36,6 +36,7 @@ func (s *Service) fetchStatus(ctx context.Context) (c Status, err error) {
 	err = errs.New(errs.Unavailable, "", "this node is compute-only, and no storage node responds to it")
 	for _, m := range n.Roster().StorageNodes() {
 		if theirs, failed := statusCall().Call(ctx, n.To(m.ID), &struct{}{}); failed == nil {
+			// An empty Problem means that the node can serve requests.
 			if c, err = theirs, nil; c.Problem == "" {
 				break
 			}

@@ -18,6 +18,7 @@ func (s *Service) RemoveFormerHosts(ctx context.Context) error {
 	}
 	hosts, err := s.hosts.Hosts(ctx)
 	for _, h := range hosts {
+		// Only hosts in a cluster have a lease.
 		if h.ID != s.node.ID() && h.Lease > 0 {
 			err = errors.Join(err, s.hosts.RemoveHost(ctx, h.ID))
 		}
@@ -145,5 +146,6 @@ func (s *Service) changeHost(ctx context.Context, id, verb string) error {
 	case "remove":
 		return s.hosts.RemoveHost(ctx, id)
 	}
+	// The remaining verbs are cordon and promote, which uncordons the host.
 	return s.hosts.CordonHost(ctx, id, verb == "cordon")
 }

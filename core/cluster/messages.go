@@ -61,7 +61,7 @@ func (n *Node) ShareSpools(store *membership.Store, local *spool.Store) (run fun
 	return s.waking.Run
 }
 
-// Forward implements spool.Peers.
+// Forward implements spool.Peers. It returns nil, nil if this node should handle the request itself.
 func (s *spoolPeers) Forward(ctx context.Context, shard kv.Shard, r *spool.Request) (*spool.Response, error) {
 	p := s.node.Peer()
 	if p == nil || s.store.Standalone() {

@@ -33,6 +33,7 @@ const listingRate, fewListings = 2500, 16
 // paceListings waits until the listings of a report may be stored, or fails at once if that would be after the
 // deadline of ctx. It does not decode the report, so that a refusal is cheap.
 func paceListings(ctx context.Context, pace *rate.Limiter, report []byte) error {
+	// Each listing has one Until field.
 	if n := bytes.Count(report, []byte(`"Until":`)); n > fewListings {
 		return pace.WaitN(ctx, min(n, pace.Burst()))
 	}
@@ -79,6 +80,7 @@ func (n *Node) ForwardMetrics(local metric.Deliver, serves Serves) metric.Delive
 // dropForeign removes the listings and the counts of the accounts that a node does not serve.
 func dropForeign(ctx context.Context, node string, r *metric.Report, serves Serves) (err error) {
 	own := metric.OperatorSource(node) // the load of the node itself
+	// served caches the results of serves. In the operator's account, a node may list only its own load.
 	served := map[string]bool{own.Account: false}
 	foreign := func(account string) bool {
 		if _, known := served[account]; !known && err == nil {

@@ -118,6 +118,7 @@ func (m *Monitor) observe(ctx context.Context, survey bool) (health.Observation,
 func (m *Monitor) examine(ctx context.Context, survey bool) (o health.Observation, reports map[string]report) {
 	o.Process = m.Process()
 	n, s := m.node.Load(), m.service.Load()
+	// s is nil until the cluster service has started.
 	if s != nil {
 		n = s.node
 	} else if n == nil || n.Peer() == nil {
@@ -128,6 +129,7 @@ func (m *Monitor) examine(ctx context.Context, survey bool) (o health.Observatio
 	// A node that is downloading the metadata store again knows the roster, but has no Raft engine yet.
 	if p := n.Peer(); p != nil && (s == nil || !s.store.Standalone()) {
 		o.Roster, o.Removed = p.Roster(), p.Removed()
+		// In a large cluster, a readiness check ignores the other restricted (compute-only) nodes.
 		if o.HostsNotQueried = o.Roster.Large(); o.HostsNotQueried && !survey {
 			o.Roster = o.Roster.Excerpt(func(id string) bool { return id == o.Self })
 		}

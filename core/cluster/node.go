@@ -99,6 +99,7 @@ func Join(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	}
 	var err error
 	switch {
+	// The server is already a member. Only the founding node has no seed addresses.
 	case m != nil:
 		n.joined = len(m.Seeds) > 0
 		if err = n.listen(ctx, cmp.Or(cfg.Address, m.Address), ""); err == nil && n.address != m.Address {
@@ -119,6 +120,7 @@ func Join(ctx context.Context, cfg NodeConfig) (*Node, error) {
 
 // setRole finds out whether this server is compute-only. That is decided when it joins.
 func (n *Node) setRole(m *datadir.Membership) error {
+	// m is nil until the server is a member. After that, the stored role overrides the setting.
 	n.computeOnly = m == nil && n.cfg.ComputeOnly || m != nil && m.ComputeOnly
 	switch {
 	case n.cfg.ComputeOnly && !n.computeOnly:
@@ -211,6 +213,7 @@ func (n *Node) requestAdmission(ctx context.Context) error {
 func (n *Node) resume(ctx context.Context, store *datadir.Store) error {
 	n.store = store
 	m := n.cfg.Dir.Membership()
+	// A standalone server has no cluster to reconnect to.
 	if m == nil {
 		return nil
 	}
@@ -218,6 +221,7 @@ func (n *Node) resume(ctx context.Context, store *datadir.Store) error {
 	if err != nil {
 		return err
 	}
+	// A join token left in the settings must be for this cluster.
 	if t, err := membership.ParseToken(n.cfg.Token); err == nil && !n.computeOnly &&
 		!bytes.Equal(t.Authority, p.Authority()) {
 		return fmt.Errorf("join: %s belongs to another cluster than the token", n.cfg.Dir.Path())

@@ -78,6 +78,7 @@ func (m *replicaMonitor) coverAll(rg *ring.Ring) {
 func (s *Service) pollRepair() func(context.Context) error {
 	var order repairOrder
 	m := replicaMonitor{
+		// Round 0 means no order, so wake sets the low bit.
 		self: s.node.ID(), woken: time.Now(), wake: func() { order.Round = rand.Int64() | 1 },
 		reports: func(ctx context.Context, nodes []membership.NodeInfo) map[string]report {
 			return s.reports(ctx, nodes, order)
@@ -104,9 +105,11 @@ func (s *Service) pollRepair() func(context.Context) error {
 				counted = new(countsOf(sum, m.respondingStorageNodes()))
 			}
 			s.counted.Store(counted)
+			// Clean passes over all partitions let the ring take its next rebalancing step.
 			if sum, ok := sumPasses(m.latest, rg, func(report) bool { return true }); ok && sum.Clean() {
 				s.ring.Converged(rg.Version())
 			}
+			// Stop polling once the results are complete for the current ring, or a long repair is under way.
 			done := complete && s.ring.Ring() == rg || progressIn(m.latest).BlobsLeft > 0
 			if done || pause >= pollInterval || !peer.Sleep(ctx, pause) {
 				return nil
@@ -184,6 +187,7 @@ func (s *Service) redundancyIn(reports map[string]report, rg *ring.Ring) Redunda
 
 // survivedByStore returns the number of failure domains whose loss the metadata store and the keys survive.
 func survivedByStore(reports map[string]report, rg *ring.Ring) (store, keys int) {
+	// On a single server each disk is a failure domain. In a cluster, a node counts once.
 	byDisk := len(reports) == 1 &&
 		!slices.ContainsFunc(rg.All(), func(d ring.Device) bool { return d.Node != rg.All()[0].Node })
 	for _, r := range reports {

@@ -73,6 +73,7 @@ func (s *Service) report() report {
 		r.NeedSpace = r.Repair.Last.NeedSpace
 	}
 	switch e, counted := s.store.Engine(), s.counted.Load(); {
+	// Another repair pass is due, so the last counts are stale.
 	case r.Repair.Due:
 	case s.store.Standalone() && r.Repair.Last != nil:
 		r.counts = countsOf(*r.Repair.Last, nil)
@@ -102,6 +103,7 @@ func (s *Service) Shards() []replicated.ShardStatus {
 func (s *Service) serveReport(_ context.Context, c *peer.Conn, request []byte) ([]byte, error) {
 	var order repairOrder
 	m := s.node.Peer().Roster().Find(c.NodeID())
+	// Only storage nodes may give repair orders.
 	if m != nil && !m.ComputeOnly && json.Unmarshal(request, &order) == nil {
 		s.follow(order)
 	}
@@ -131,6 +133,8 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo, orde
 				all[m.ID] = r
 				mu.Unlock()
 			}
+			// A compute-only node that did not respond (Started is 0) or is cut off may have stale storage node
+			// addresses.
 			if m.ComputeOnly && !s.node.ComputeOnly() && (r.Started == 0 || r.CutOff) {
 				_ = n.AnnounceStorageNodes(ctx, m.ID) // retried with the next report
 			}

@@ -20,6 +20,7 @@ func (s *Service) status(ctx context.Context, withTenants bool) (c Status, err e
 	}
 	o, reports := s.cfg.Monitor.observe(ctx, true)
 	var hosts []HostStatus
+	// Host records are listed only on a storage node of a cluster whose store is readable.
 	if roster := o.Roster; roster != nil && !s.node.ComputeOnly() && o.Unreadable+o.Records.Unreadable == "" {
 		hosts, err = Within(ctx, &s.cfg.Monitor.overdue.hosts, ReadTimeout,
 			func(ctx context.Context) ([]HostStatus, error) { return s.hostStatuses(ctx, roster) })
@@ -41,6 +42,7 @@ func (s *Service) status(ctx context.Context, withTenants bool) (c Status, err e
 	if reasons, _ := v.Messages(); len(reasons) > 0 {
 		c.Problem = reasons[0]
 	}
+	// A standalone server has no roster.
 	if o.Roster == nil {
 		return c, nil
 	}
@@ -70,6 +72,7 @@ func (s *Service) forwardStatus(ctx context.Context, own Status, unasked bool) S
 	c.Version = max(c.Version, own.Version)
 	for _, p := range own.Problems {
 		known := slices.ContainsFunc(c.Problems, func(o health.Problem) bool { return o.What == p.What })
+		// Add the problems that the storage node cannot see.
 		if !known && (p.Unready || p.Kind == health.KindOther ||
 			unasked && (p.Kind == health.KindJob || p.Kind == health.KindQueue)) {
 			c.Problems = append(c.Problems, p)

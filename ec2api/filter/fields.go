@@ -27,6 +27,7 @@ func Fields[T any](names []string, paths map[string]string) map[string]func(*T) 
 	return fields
 }
 
+// pathOf converts a filter name to a dotted field path, applying the overrides in paths.
 func pathOf(name string, paths map[string]string) string {
 	if path, ok := paths[name]; ok {
 		return path

@@ -42,7 +42,8 @@ type condition[P any] struct {
 
 // Matcher decides whether items match compiled filters.
 type Matcher[P any] struct {
-	all   []condition[P]
+	all []condition[P]
+	// steps counts the comparisons so far, against maxSteps.
 	steps int
 }
 
@@ -90,6 +91,7 @@ func Invalid(name string) error {
 	return queryerr.New(queryerr.InvalidParameterValue, "The filter '%s' is invalid", errs.Clip(name))
 }
 
+// values returns the function that extracts an item's values for a filter, or false for an unknown filter.
 func (s Of[P]) values(name string) (func(P) []string, bool) {
 	if f, ok := s.Fields[name]; ok {
 		if f == nil {

@@ -28,6 +28,7 @@ func compile(s string) pattern {
 		case r == '\\':
 			escaped = true
 		case r == '*':
+			// Collapse consecutive stars.
 			if n := len(p.wild); n == 0 || p.wild[n-1].kind != '*' {
 				p.wild = append(p.wild, token{kind: '*'})
 			}
@@ -37,6 +38,7 @@ func compile(s string) pattern {
 			p.wild = append(p.wild, token{r: r})
 		}
 	}
+	// A trailing backslash is literal.
 	if escaped {
 		p.wild = append(p.wild, token{r: '\\'})
 	}
@@ -51,8 +53,10 @@ func (p *pattern) match(s string, steps *int) bool {
 		return p.plain == s
 	}
 	text := []rune(s)
+	// Charge for the conversion to runes.
 	*steps += len(s) / 4
 	t, w := 0, 0
+	// star is the index of the last * seen, or -1. mark is where the text that it consumes ends.
 	star, mark := -1, 0
 	for ; t < len(text) && *steps <= maxSteps; *steps++ {
 		switch {

@@ -49,7 +49,7 @@ func (q *UntypedAction) Names() []string {
 }
 
 // descriptionParser parses the description of an action, such as "!VpcId:string MaxResults:integer(5,100)
-// Filter:filters>vpcSet".
+// Filter:filters>vpcSet". "!" marks a required parameter, and the response's lists follow ">".
 type descriptionParser string
 
 // until returns and removes the text before the first of the given characters.
@@ -76,6 +76,7 @@ func (p *descriptionParser) fields() (out []field) {
 	return out
 }
 
+// kind parses a type: [element], {fields}, (a|b) for an enumeration, or a scalar with an optional (min,max).
 func (p *descriptionParser) kind() (f field) {
 	switch (*p)[0] {
 	case '[':

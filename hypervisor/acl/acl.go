@@ -159,6 +159,7 @@ func read(path string) ([]entry, error) {
 		return nil, os.NewSyscallError("getxattr", err)
 	}
 	le := binary.LittleEndian
+	// The attribute is a 4-byte version followed by 8-byte entries.
 	if n%8 != 4 || le.Uint32(b) != version {
 		return nil, fmt.Errorf("the access control list of %s does not have version %d", path, version)
 	}
@@ -181,6 +182,7 @@ func read(path string) ([]entry, error) {
 
 // write stores an ACL, with a mask that limits no entry. The kernel stores an ACL without named entries as the mode.
 func write(path string, list []entry) error {
+	// named records whether any entry is for a specific user or group, which requires a mask.
 	mask, named := Perm(0), false
 	for _, e := range list {
 		if e.masked() {

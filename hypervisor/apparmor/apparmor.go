@@ -52,6 +52,7 @@ func (p Profiles) change(uuid string, keep bool, paths []string) error {
 		return !keep && strings.HasSuffix(line, mark)
 	})
 	for _, path := range paths {
+		// Insert the rule before the profile's closing brace.
 		rule, end := `  "`+literal(resolve(path))+`" rw,`+mark, len(lines)-1
 		for end >= 0 && !strings.HasPrefix(lines[end], "}") {
 			end--
@@ -135,7 +136,8 @@ func (p Profiles) Unfreeze(uuid string, paths ...string) error {
 	}
 	for _, path := range paths {
 		rule := `"` + resolve(path) + `" w,`
-		text = bytes.ReplaceAll(text, []byte("deny "+rule), []byte("     "+rule)) // no other byte moves
+		// Pad with spaces, so that the file can be overwritten in place.
+		text = bytes.ReplaceAll(text, []byte("deny "+rule), []byte("     "+rule))
 	}
 	if _, err := f.WriteAt(text, 0); err != nil {
 		return fmt.Errorf("write the AppArmor rules: %w", err)

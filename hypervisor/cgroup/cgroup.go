@@ -58,6 +58,7 @@ func Open(owner string) (*Tree, error) {
 	if ns, err := os.Readlink("/proc/self/ns/cgroup"); err == nil && ns != firstNamespace {
 		return nil, errors.New("the server has its own cgroup namespace, so libvirt may not see its cgroups")
 	}
+	// With systemd-machined, systemd creates the groups as slices.
 	if exists("/run/systemd/system") && exists("/usr/share/dbus-1/system-services/org.freedesktop.machine1.service") {
 		return t, nil
 	}
@@ -132,6 +133,7 @@ func (t *Tree) inherit(dir string) error {
 		return nil
 	}
 	for _, name := range []string{"cpuset.cpus", "cpuset.mems"} {
+		// Fill in only empty v1 cpusets, which cannot accept processes.
 		if own, err := os.ReadFile(filepath.Join(dir, name)); err != nil || len(bytes.TrimSpace(own)) > 0 ||
 			kindOf(dir) != version1 {
 			continue
@@ -149,14 +151,15 @@ func (t *Tree) inherit(dir string) error {
 
 // Partition returns libvirt's name of an account's group, or "" if the account has none.
 func (t *Tree) Partition(account string) string {
+	// Only numeric account IDs get a group.
 	if t == nil || account == "" || strings.Trim(account, "0123456789") != "" {
 		return ""
 	}
 	return "/" + parent + "/" + t.prefix + account
 }
 
-// Use creates a partition's cgroup and calls start, which should put a process into it. Tidy cannot remove the group
-// meanwhile.
+// Use creates a partition's cgroup and calls start, which should put a process into it. RemoveEmpty cannot remove the
+// group meanwhile.
 func (t *Tree) Use(partition string, start func() error) error {
 	if t == nil || !strings.HasPrefix(partition, "/"+parent+"/"+t.prefix) {
 		return start()
@@ -181,6 +184,7 @@ func (t *Tree) Add(ctx context.Context, account string, pid int) error {
 	switch {
 	case partition == "":
 		return nil
+	// systemd manages the groups, so ask it for a transient scope in the account's slice.
 	case t.hierarchies == nil:
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()

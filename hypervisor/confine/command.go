@@ -79,6 +79,7 @@ func (c *Command) Run(ctx context.Context, program string, args ...string) (err 
 		return err
 	}
 
+	// files[0] becomes listenerFD, and stays nil if there is no listener.
 	files := make([]*os.File, 1+len(c.resources))
 	var sockets []io.Closer
 	closeSockets := func() {
@@ -101,6 +102,7 @@ func (c *Command) Run(ctx context.Context, program string, args ...string) (err 
 			sockets = append(sockets, files[1+i])
 			continue
 		}
+		// lend opens the file and grants the child's unprivileged user access to it until l.end.
 		l, lendErr := lend(r.path)
 		if lendErr != nil {
 			return lendErr

@@ -14,6 +14,7 @@ import (
 // Access flags of Landlock's first version (Linux 5.13). The seccomp filter blocks the operations that only later
 // versions can restrict.
 const (
+	// MAKE_SYM is the highest flag of that version.
 	allAccess  = unix.LANDLOCK_ACCESS_FS_MAKE_SYM<<1 - 1
 	mayRead    = unix.LANDLOCK_ACCESS_FS_READ_FILE
 	mayWrite   = mayRead | unix.LANDLOCK_ACCESS_FS_WRITE_FILE
@@ -54,6 +55,7 @@ func restrictFiles(p policy) error {
 		return nil
 	}
 	for path, rights := range startupPaths(p.Program) {
+		// fd is closed by the exec that follows.
 		fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
 		if err == nil {
 			err = allow(fd, rights)

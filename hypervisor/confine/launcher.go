@@ -17,6 +17,7 @@ import (
 
 // Main returns at once, unless [Command.Run] started this process as a launcher. Then it never returns.
 func Main() {
+	// A launcher's arguments are the flag, the policy, and the child's argv.
 	if len(os.Args) < 4 || os.Args[1] != launcherFlag {
 		return
 	}

@@ -67,6 +67,7 @@ func (l *loan) end() error {
 	if os.Geteuid() != 0 || unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) != nil { // another loan of the file continues
 		return nil
 	}
+	// Without groups, access was granted by an ACL entry rather than by the file's mode.
 	if l.groups == nil {
 		return acl.Revoke(procPath(fd), nobody)
 	}

@@ -52,6 +52,8 @@ type condition struct{ syscall, arg, mask, value uint32 }
 
 const all = 0xffffffff
 
+// conditions allows creating and naming threads, signals and resource limits for this process only, and some fcntl
+// commands.
 func conditions() []condition {
 	list := []condition{
 		{unix.SYS_CLONE, 0, unix.CLONE_THREAD | unix.CLONE_NEWNET | unix.CLONE_NEWNS, unix.CLONE_THREAD},
@@ -100,6 +102,7 @@ func installFilter(flags uintptr, allowed []uint32, conditional, required []cond
 	allow := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW}
 	refuse := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)}
 
+	// Refuse calls made with another architecture's ABI, whose numbers differ.
 	filter := []unix.SockFilter{
 		load(archOffset), {Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: auditArch, Jt: 1}, refuse,
 	}

@@ -36,6 +36,7 @@ func limitResources(descriptors, memory uint64) error {
 	var other, dataPages uint64
 	sizes, err := os.ReadFile("/proc/self/statm")
 	if err == nil {
+		// The sixth field is the size of data and stack, in pages.
 		_, err = fmt.Sscan(string(sizes), &other, &other, &other, &other, &other, &dataPages)
 	}
 	limit := func(resource int, n uint64) error {
@@ -58,6 +59,7 @@ func becomeUserOfNamespace() error {
 		}
 		id := firstUser + int(ns.Ino&0xffffff)
 		err := syscall.Setresuid(id, id, id)
+		// EINVAL means that the user namespace does not map this ID.
 		if errors.Is(err, unix.EINVAL) {
 			err = syscall.Setresuid(nobody, nobody, nobody)
 		}

@@ -71,6 +71,7 @@ func (f *Fence) Extend(ctx context.Context, deadline time.Duration) error {
 	defer f.mu.Unlock()
 	f.deadline = deadline
 	c, err := f.dial(ctx, false)
+	// No keeper is running. Guard passes the deadline when it starts one.
 	if absent(err) {
 		return nil
 	}
@@ -103,7 +104,8 @@ func absent(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ECONNREFUSED)
 }
 
-// dial connects to the keeper and tells it the deadline. f.mu must be held.
+// dial connects to the keeper and tells it the deadline. With start, it starts a keeper if none is running. f.mu must
+// be held.
 func (f *Fence) dial(ctx context.Context, start bool) (net.Conn, error) {
 	if Now() >= f.deadline {
 		return nil, ErrExpired
@@ -154,6 +156,7 @@ func (f *Fence) start(socket string) error {
 	}
 	defer file.Close()
 	cmd := exec.Command(f.command[0], f.command[1:]...)
+	// The keeper inherits the listener as standard input, and gets its own session to outlive the server.
 	cmd.Stdin, cmd.Dir, cmd.Env, cmd.SysProcAttr = file, "/", []string{}, &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return err
@@ -177,6 +180,7 @@ func call(c net.Conn, r request) error {
 // Stopped reports whether a process is stopped by a signal.
 func Stopped(pid int) bool {
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	// The state follows the parenthesized command name, which may itself contain parentheses.
 	return bytes.HasPrefix(stat[bytes.LastIndexByte(stat, ')')+1:], []byte(" T"))
 }
 

@@ -97,6 +97,7 @@ func (k *keeper) dieAt(deadline time.Duration) error {
 // guard arms both ends of a pipe: the end that the kernel closes first makes the other end send the signal. The kernel
 // refers to the process itself, not to its ID, so a later process with the same ID gets no signal.
 func (k *keeper) guard(pid int) error {
+	// First release the pipes of processes that have exited.
 	for other, pipe := range k.pipes {
 		if errors.Is(unix.Kill(other, 0), unix.ESRCH) {
 			_, _ = unix.Close(pipe[0]), unix.Close(pipe[1])

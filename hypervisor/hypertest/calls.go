@@ -50,6 +50,7 @@ func (s *Suite) testOwners(t *testing.T) {
 	stranger := s.Open(t, s.owner(t))
 	defer stranger.Close()
 	events := stranger.Watch(t.Context())
+	// Discard the initial EventResync.
 	<-events
 	list, err := stranger.List(m.ctx())
 	if err != nil || len(list) != 0 {

@@ -42,6 +42,7 @@ func (s *Suite) testGuest(t *testing.T) {
 
 	// Opening a second console closes the first. The log has the output of both.
 	c2 := m.console()
+	// The quotes keep the terminal's echo of the command from matching the expected output.
 	c2.typeLine("echo se''cond")
 	c2.wait("second", s.Timeout)
 	log, err = hypervisor.TailConsole(m.spec.ConsoleLog, 1<<16)
@@ -96,6 +97,7 @@ func (s *Suite) devices(m *testVM, c *consoleReader) {
 		find := `d=$(for b in /sys/block/vd*; do [ "$(cat $b/serial)" = ` + serial + ` ] && echo ${b##*/}; done); `
 		// Poll, because the disk takes a moment to appear.
 		c.typeLine("d=; while [ -z \"$d\" ]; do " + find + "sleep 0.1; done; echo size=$(cat /sys/block/$d/size)")
+		// sysfs reports sizes in 512-byte sectors.
 		c.wait("size=32768", s.Timeout)
 		m.check("limit disk", m.d.LimitDisk(m.ctx(), name, serial, hypervisor.Limits{IOPS: 1000, Bytes: 100 << 20}))
 		m.check("resize disk", m.d.ResizeDisk(m.ctx(), name, serial, 32<<20))
@@ -136,6 +138,7 @@ func (s *Suite) testUnresponsiveGuest(t *testing.T) {
 		return c
 	}
 	c := run()
+	// Without acpid, the guest ignores the power button.
 	c.typeLine("killall acpid; echo de''af")
 	c.wait("deaf", s.Timeout)
 	c.forget()

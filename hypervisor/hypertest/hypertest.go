@@ -134,6 +134,7 @@ func (m *testVM) refuse(what string, err, want error) {
 	}
 }
 
+// want checks that Get and List report the VM in state, for one of reasons if any are given.
 func (m *testVM) want(state hypervisor.State, reasons ...hypervisor.Reason) {
 	m.t.Helper()
 	got, err := m.d.Get(m.ctx(), m.spec.Name)

@@ -50,6 +50,7 @@ func Open(ctx context.Context, d *hypervisor.Disk) (*Device, error) {
 		return nil, err
 	}
 	dev := &Device{done: make(chan error, 1)}
+	// The connection waits in the listen backlog until qemu-nbd accepts it.
 	if dev.conn, err = net.Dial("unix", listener.Addr().String()); err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
@@ -80,9 +81,11 @@ func (d *Device) handshake() error {
 		return err
 	}
 	option := append(be.AppendUint32(nil, nbdFixedNoZeroes), "IHAVEOPT"...)
+	// A name of length 0 selects the default export.
 	if _, err := d.conn.Write(be.AppendUint32(be.AppendUint32(option, nbdOptExportName), 0)); err != nil {
 		return err
 	}
+	// The reply is the export's size and two bytes of flags.
 	var export [10]byte
 	_, err := io.ReadFull(d.conn, export[:])
 	d.size = int64(be.Uint64(export[:]))

@@ -24,6 +24,7 @@ func Fill(
 	ctx context.Context, d *hypervisor.Disk, blockSize int64, blocks iter.Seq2[int64, error],
 	read func(block int64) ([]byte, error),
 ) (err error) {
+	// List the clusters that the overlay itself has allocated (depth 1).
 	clusters, err := Blocks(ctx, d, clusterSize, 1)
 	if err != nil {
 		return err

@@ -69,6 +69,7 @@ func Inspect(path string) (Info, error) {
 func Fault(err error) string {
 	classes := []error{ErrReference, ErrFormat, ErrTooLarge}
 	for ; err != nil; err = errors.Unwrap(err) {
+		// The error that directly wraps the sentinel has the detail, but not yet the file name.
 		if slices.Contains(classes, errors.Unwrap(err)) {
 			return strings.TrimPrefix(err.Error(), "image: ")
 		}
@@ -197,6 +198,7 @@ func readQCOW2(r io.ReaderAt, head []byte, size int64) (Info, error) {
 	// The emulator keeps these tables in memory and refuses images whose headers claim more.
 	const maxEntries, maxRefcounts, maxSnapshots = 32 << 20 / 8, 8 << 20, 1 << 16
 	perEntry := uint64(1) << (2*clusterBits - 3) // bytes of the disk per entry
+	// Offsets 36, 56 and 60 hold the numbers of L1 entries, refcount table clusters and snapshots.
 	if uint64(be.Uint32(head[36:])) > maxEntries || virtual/perEntry >= maxEntries ||
 		uint64(be.Uint32(head[56:]))<<clusterBits > maxRefcounts ||
 		be.Uint32(head[60:]) > maxSnapshots {

@@ -85,6 +85,7 @@ func LayerSize(path string) (int64, error) {
 	if _, err := io.ReadFull(f, head[:]); err != nil {
 		return 0, fmt.Errorf("header of %s: %w", path, err)
 	}
+	// The virtual size is at offset 24 of the qcow2 header.
 	return int64(binary.BigEndian.Uint64(head[24:])), nil
 }
 
@@ -108,6 +109,8 @@ func MergeLayer(ctx context.Context, d *hypervisor.Disk) error {
 	above, bottom := files[n-3], files[n-1]
 	part := *d
 	part.Path, part.Layers = files[n-2], files[n-1:]
+	// The files are written through NBD. The tools refuse an export below a header that names a backing file, so clear
+	// that name.
 	if d.Through != "" {
 		alone := part
 		alone.Layers, alone.Backing = nil, nil
@@ -146,6 +149,7 @@ func (t *tool) eachExtent(ctx context.Context, disk string, f func(extent)) erro
 	go func() { done <- errors.Join(t.qemuImg(ctx, "map", "--output=json", disk), w.Close()) }()
 
 	list := json.NewDecoder(r)
+	// Consume the array's opening bracket.
 	_, err := list.Token()
 	for err == nil && list.More() {
 		var e extent
@@ -164,7 +168,8 @@ func Blocks(ctx context.Context, d *hypervisor.Disk, blockSize int64, layers int
 	var data, wanted bitset
 	t := newTool(d.Key)
 	err := t.eachExtent(ctx, t.readOnlyDisk(d), func(e extent) {
-		if d.Backing != nil && d.Backing.Export != "" && !e.Data { // see package nbd
+		// Treat ranges that an NBD backing export reports as holes as zeros (see package nbd).
+		if d.Backing != nil && d.Backing.Export != "" && !e.Data {
 			e.Zero = true
 		}
 		first, end := e.Start/blockSize, (e.Start+e.Length+blockSize-1)/blockSize

@@ -79,6 +79,7 @@ func (t *tool) disk(d *hypervisor.Disk, written ...string) string {
 		fd := strconv.Itoa(t.command.Connection(socket))
 		return node{"driver": "nbd", "export": name, "server": node{"type": "fd", "str": fd}}
 	}
+	// Build the backing chain from the bottom up.
 	var top node
 	if b := d.Backing; b != nil && b.Export != "" {
 		top = node{"driver": b.Format, "file": export(b.Path, b.Export), "backing": nil}

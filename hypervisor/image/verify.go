@@ -113,6 +113,7 @@ func verifyComplete(ctx context.Context, path string, info Info) error {
 			return err
 		}
 	}
+	// Find the end of the data in the file. qemu-img map gives no offset for compressed extents.
 	end, compressed := int64(0), false
 	t := newTool("")
 	err = t.eachExtent(ctx, t.standalone(path, info.Format), func(e extent) {
@@ -164,6 +165,7 @@ func verifyTables(r io.ReaderAt, size uint64) error {
 	if be.Uint32(head[4:]) == 3 && be.Uint64(head[72:])&extendedL2 != 0 {
 		entrySize = 16
 	}
+	// The header has the L1 table's offset at byte 40 and its entry count at byte 36.
 	l1, err := read(be.Uint64(head[40:]), 8*uint64(be.Uint32(head[36:])))
 	if err != nil {
 		return err
@@ -178,6 +180,8 @@ func verifyTables(r io.ReaderAt, size uint64) error {
 			return err
 		}
 		for entry := range slices.Chunk(l2, entrySize) {
+			// A compressed entry holds the file offset in its low shift bits, and the number of additional sectors
+			// above them.
 			e, shift := be.Uint64(entry), 62-(clusterBits-8)
 			offset, moreSectors := e&(1<<shift-1), e&(compressed-1)>>shift
 			if e&compressed != 0 && max(offset, offset&^511+512*moreSectors) >= size {

@@ -37,6 +37,7 @@ func readVHDX(r io.ReaderAt, size int64) (Info, error) {
 	if len(regions) < 16 || string(regions[:4]) != "regi" {
 		return Info{}, broken
 	}
+	// If there is no metadata region, readUpTo returns nothing for -1, and the check below fails.
 	metadata := int64(-1)
 	for i := range min(int(le.Uint32(regions[8:])), vhdxMaxEntries) {
 		if at := 16 + 32*i; at+32 <= len(regions) && bytes.Equal(regions[at:at+16], vhdxMetadataRegion) {
@@ -50,6 +51,7 @@ func readVHDX(r io.ReaderAt, size int64) (Info, error) {
 	if len(table) < 32 || string(table[:8]) != "metadata" {
 		return Info{}, broken
 	}
+	// value reads n bytes of the metadata item with the given GUID.
 	value := func(id []byte, n int64) ([]byte, error) {
 		for i := range min(int(le.Uint16(table[10:])), vhdxMaxEntries) {
 			if at := 32 + 32*i; at+32 <= len(table) && bytes.Equal(table[at:at+16], id) {

@@ -99,6 +99,7 @@ func (d *Driver) unfreeze(dom lv.Domain, layers ...string) error {
 // lock. At the end of a merge the daemon denies writes to all of the VM's backing files again, which would fail the
 // other merge.
 func (d *Driver) lockMerge(ctx context.Context, name string) (end func(), err error) {
+	// Without AppArmor no lock is needed, and the loop is skipped.
 	for d.host.appArmor {
 		mine := make(chan struct{})
 		other, taken := d.merging.LoadOrStore(name, mine)
@@ -167,6 +168,7 @@ func (d *Driver) writableLayers(ctx context.Context, name, serial string) (open 
 		return nil, err
 	}
 	for _, file := range nodes {
+		// Skip the files of other disks (-1) and the top layer (0), which must stay writable.
 		if file.Driver != "file" || slices.Index(disks[serial], file.Image.Filename) < 1 {
 			continue
 		}

@@ -21,6 +21,7 @@ func (d *Driver) consolePath(ctx context.Context, name string) (path string, err
 		if err != nil {
 			return err
 		}
+		// v.now is the live domain XML, which exists only while the VM is on.
 		if v.now == nil {
 			return fmt.Errorf("%w: the VM is off", hypervisor.ErrState)
 		}

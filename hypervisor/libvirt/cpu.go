@@ -49,6 +49,7 @@ func (h *host) findNesting() string {
 	switch {
 	case h.arch != "x86_64":
 		return ""
+	// TCG emulates only AMD's extension, whatever the host's CPU.
 	case h.accel == hypervisor.AccelTCG:
 		return "svm"
 	}

@@ -90,6 +90,7 @@ func (d *Driver) AttachDisk(ctx context.Context, name string, disk *hypervisor.D
 				target = have.Target.Dev // an interrupted call has changed only one of the two descriptions
 			}
 		}
+		// The disk is already attached in every description.
 		if flags == 0 {
 			return nil
 		}
@@ -116,6 +117,7 @@ func (d *Driver) AttachDisk(ctx context.Context, name string, disk *hypervisor.D
 		if flags&lv.DomainDeviceModifyLive == 0 {
 			return attach()
 		}
+		// withFiles gives the running emulator access to the disk's files.
 		return d.withFiles(v.now, []lx.DomainDisk{x}, "", attach)
 	})
 }
@@ -164,6 +166,7 @@ func (d *Driver) DetachDisk(ctx context.Context, name, serial string) error {
 			if findDisk(v.now, serial) == nil {
 				return nil
 			}
+			// Cancel any block commit or pull that is still running on the disk.
 			return abortJob(l, dom, target)
 		})
 	if err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
@@ -281,6 +284,7 @@ func (d *Driver) LimitDisk(ctx context.Context, name, serial string, limits hype
 		})
 }
 
+// onDisk calls fn with a VM's descriptions and the target name, such as vdb, of the disk with that serial.
 func (d *Driver) onDisk(
 	ctx context.Context, op, name, serial string, fn func(*lv.Libvirt, lv.Domain, views, string) error,
 ) error {

@@ -231,6 +231,7 @@ func (d *Driver) Define(ctx context.Context, s *hypervisor.Spec) error {
 	}
 	x, err := d.domainXML(s)
 	if err == nil && s.MemoryFile != "" {
+		// "on" maps the file shared, so that the guest's writes reach it.
 		x.QEMUCommandline, err = commandLine(memoryArguments(s, "on")...), d.chownMemoryFile(x, s.MemoryFile)
 	}
 	if err != nil {
@@ -241,6 +242,7 @@ func (d *Driver) Define(ctx context.Context, s *hypervisor.Spec) error {
 
 // chownMemoryFile makes the user of a VM the owner of the memory file that the VM writes.
 func (d *Driver) chownMemoryFile(x *libvirtxml.Domain, path string) error {
+	// Emulators that run as root need no change of owner.
 	if d.host.uid == 0 {
 		return nil
 	}
@@ -248,6 +250,7 @@ func (d *Driver) chownMemoryFile(x *libvirtxml.Domain, path string) error {
 }
 
 func (d *Driver) define(ctx context.Context, s *hypervisor.Spec, x *libvirtxml.Domain) error {
+	// Have QEMU log power requests, so that Get can tell whether the host initiated a shutdown.
 	tracePower(x)
 	xml, err := x.Marshal()
 	if err != nil {

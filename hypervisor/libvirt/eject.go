@@ -75,6 +75,8 @@ func (d *Driver) eject(ctx context.Context, name, alias string, present func(*lx
 			return err
 		}
 		m := monitor{l: l, dom: dom}
+		// Find the registers and the device's bus. Then select that bus, eject its slot, and restore the guest's
+		// selection.
 		ports := m.number(hotplugPorts, 16, "info mtree -f")
 		bus := m.number(decimal, 10, "qom-get /machine/peripheral/%s/parent_bus acpi-pcihp-bsel", alias)
 		selected := m.number(portValue, 16, "i /w %d", ports+selectRegister)

@@ -90,6 +90,7 @@ func (d *Driver) Thaw(ctx context.Context, name string) error {
 		_, err = l.QEMUDomainAgentCommand(dom, `{"execute":"guest-fsfreeze-thaw"}`, agentTimeout, 0)
 		return err
 	})
+	// A VM that is gone, or has no agent channel, has nothing to thaw.
 	if errors.Is(err, hypervisor.ErrNotFound) || errors.Is(err, hypervisor.ErrUnsupported) {
 		return nil
 	}

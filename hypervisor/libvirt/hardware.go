@@ -35,6 +35,7 @@ func hardwareOf(x *lx.Domain) hypervisor.Hardware {
 	if x.CPU != nil && x.CPU.Model != nil {
 		h.CPUModel = x.CPU.Model.Value
 	}
+	// Without an interface, report the queue count that a new one would get.
 	if x.Devices != nil && len(x.Devices.Interfaces) > 0 {
 		h.Queues = int(cmp.Or(x.Devices.Interfaces[0].Driver, &lx.DomainInterfaceDriver{}).Queues)
 	} else if x.VCPU != nil {

@@ -36,6 +36,7 @@ func uidOf(name string) uint32 {
 
 // RunsAs implements hypervisor.Driver.
 func (d *Driver) RunsAs(name string, uid uint32) bool {
+	// Accept libvirt's default user too: an older version may have defined the VM without a user of its own.
 	return uid == d.host.uid || d.host.ownUsers && uid == uidOf(name)
 }
 
@@ -44,6 +45,7 @@ func (h *host) separateUsers() error {
 	if h.uid == 0 {
 		return errors.New("libvirt runs emulators as its own user")
 	}
+	// The initial user namespace maps all IDs to themselves.
 	if ids, err := os.ReadFile("/proc/self/uid_map"); err == nil &&
 		!slices.Equal(strings.Fields(string(ids)), []string{"0", "0", "4294967295"}) {
 		return errors.New("the server runs in a user namespace, which lacks the ids")
@@ -102,6 +104,7 @@ func (d *Driver) checkUser(l *lv.Libvirt, name string) error {
 // A shareable disk stays lent, because the emulator opens it again when a restored guest is resumed.
 func (d *Driver) withFiles(x *lx.Domain, disks []lx.DomainDisk, memory string, open func() error) (err error) {
 	uid := d.userOf(x)
+	// An emulator that runs as root needs no grants.
 	if uid == 0 {
 		return open()
 	}
@@ -114,6 +117,7 @@ func (d *Driver) withFiles(x *lx.Domain, disks []lx.DomainDisk, memory string, o
 		case top == nil || top.File == nil:
 		case disk.Shareable != nil:
 			err = errors.Join(err, d.grantAccess(top.File.File, uid, acl.Read|acl.Write))
+		// A label marks a shared file, whose owner libvirt does not change (see noRelabel).
 		case len(top.File.SecLabel) > 0:
 			lent[top.File.File] = acl.Read
 		default:

@@ -41,6 +41,7 @@ func (d *Driver) Disks(ctx context.Context, name string) (map[string][]string, e
 func (d *Driver) DiskRequests(ctx context.Context, name string) (int64, error) {
 	var n int64
 	err := d.on(ctx, "count disk requests of", name, func(l *lv.Libvirt, dom lv.Domain) error {
+		// An empty device name sums over all disks.
 		reads, _, writes, _, _, err := l.DomainBlockStats(dom, "")
 		n = reads + writes
 		return err
@@ -101,6 +102,7 @@ func (d *Driver) freezeDisks(
 			switch {
 			case have == nil:
 				return fmt.Errorf("%w: disk %s", hypervisor.ErrNotFound, disk.Serial)
+			// An earlier call has already added this overlay.
 			case slices.Contains(filesOf(have), disk.Path):
 				continue
 			case len(disk.Layers) == 0 || slices.Index(filesOf(have), disk.Layers[0]) != 0:
@@ -112,6 +114,7 @@ func (d *Driver) freezeDisks(
 			}
 			layers[disk.Serial] = layerXML(disk, disk.Path)
 		}
+		// A disk that was skipped above would miss the moment at which the guest is quiesced.
 		if quiesce != 0 && len(layers) < len(disks) {
 			return fmt.Errorf("%w: a disk is frozen already", hypervisor.ErrState)
 		}
@@ -140,6 +143,7 @@ func (d *Driver) freezeDisks(
 
 // MergeLayer merges a frozen layer into the one below; see hypervisor.Driver.
 func (d *Driver) MergeLayer(ctx context.Context, name, serial, layer string) error {
+	// Under AppArmor, only one of a VM's disks can be merged at a time.
 	end, err := d.lockMerge(ctx, name)
 	if err != nil {
 		return err
@@ -203,6 +207,7 @@ func (d *Driver) runJob(ctx context.Context, op, name, serial string, j job) err
 				percent = int(100 * at / max(end, 1))
 				return err
 			}
+			// idle counts the polls that found no job. The first one starts it.
 			switch idle++; idle {
 			case 1:
 				return j.start(l, dom, target, filesOf(disk))

@@ -57,6 +57,7 @@ func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
 	if _, err := io.WriteString(w, text+"\x00"); err != nil {
 		return err
 	}
+	// Older QEMU without KVM misses some memory writes during a live migration, so pause the guest.
 	if !d.host.tracksWrites() {
 		if err := d.Pause(ctx, name); err != nil {
 			return err
@@ -136,6 +137,7 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 	if err := d.define(ctx, s, x); err != nil {
 		return err
 	}
+	// "off" maps the memory file copy-on-write, so that many VMs can share it.
 	memory := memoryArguments(s, "off")
 	if had := saved.QEMUCommandline; memory == nil && had != nil &&
 		slices.Contains(had.Args, lx.DomainQEMUCommandlineArg{Value: savedMemory}) {
@@ -169,6 +171,7 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 	if err == nil {
 		err = d.migrateFrom(ctx, s.Name, s.LateDisks, state)
 	}
+	// Hot-plug the interfaces that the saved VM lacked. For the others, AttachNIC does nothing.
 	for i := 0; i < len(s.NICs) && err == nil; i++ {
 		err = d.AttachNIC(ctx, s.Name, &s.NICs[i])
 	}
@@ -223,6 +226,7 @@ func arrangeAsSaved(x, saved *lx.Domain) error {
 		have.Channels = agentChannels()
 	}
 	for i, old := range had.Disks {
+		// The root disk is matched by position, because its serial may differ from the saved one.
 		disk := &have.Disks[0]
 		if i > 0 {
 			disk = findDisk(x, old.Serial)
@@ -250,6 +254,7 @@ func memoryArguments(s *hypervisor.Spec, share string) []string {
 		return nil
 	}
 	backend := fmt.Sprintf("memory-backend-file,id=saved,size=%d,share=%s,mem-path=%s", s.Memory, share,
+		// QEMU escapes a comma in an option by doubling it.
 		strings.ReplaceAll(s.MemoryFile, ",", ",,"))
 	return []string{"-object", backend, "-machine", savedMemory}
 }

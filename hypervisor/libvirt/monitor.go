@@ -65,9 +65,9 @@ func (d *Driver) awaitStatus(ctx context.Context, name, query string, busy ...st
 	}
 }
 
-// prepareMigration makes migrations leave out a memory file, and returns the path for the migration socket. The path is
-// beside the monitor's socket, in a directory that the emulator may use and that the daemon removes when the emulator
-// ends.
+// prepareMigration makes migrations leave out a memory file, and returns the path for the migration socket. With
+// lateDisks, the destination activates its disks only on resume. The path is beside the monitor's socket, in a
+// directory that the emulator may use and that the daemon removes when the emulator ends.
 func (d *Driver) prepareMigration(ctx context.Context, name string, lateDisks bool) (*net.UnixAddr, error) {
 	dir, err := d.emulatorDir(ctx, name)
 	if err != nil {
@@ -129,6 +129,7 @@ func chownToEmulator(path string) error {
 func (d *Driver) transfer(ctx context.Context, conn net.Conn, to io.Writer, from io.Reader) (err error) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	// Copy in chunks, so that the deadline detects a stall without limiting the whole transfer.
 	for err == nil {
 		if err = conn.SetDeadline(time.Now().Add(d.cfg.CallLimit)); err == nil {
 			_, err = io.CopyN(to, from, 16<<20)

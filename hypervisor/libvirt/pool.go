@@ -20,7 +20,8 @@ const dialLimit = 10 * time.Second
 
 // pool distributes calls over a few connections. It makes a connection when it is needed, and again after it broke.
 type pool struct {
-	cfg    Config
+	cfg Config
+	// slots is a semaphore that holds each connection once for every further call it can take.
 	slots  chan *connection
 	conns  []*connection
 	ctx    context.Context
@@ -158,6 +159,7 @@ func (c *connection) cut() {
 
 // close closes the connection permanently, and waits until the library has ended its work on it.
 func (c *connection) close() {
+	// The first cut interrupts a get that holds c.mu. The second closes a connection made meanwhile.
 	c.cut()
 	c.mu.Lock()
 	defer c.mu.Unlock()

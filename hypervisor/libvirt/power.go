@@ -36,6 +36,7 @@ func (d *Driver) Start(ctx context.Context, name string) error {
 		if err != nil || x.OS.NVRam == nil {
 			return err
 		}
+		// Turn a UEFI guest off again if its variable store does not fit this host's firmware.
 		return checkVariables(l, dom)
 	})
 }
@@ -154,6 +155,7 @@ func (d *Driver) Stop(ctx context.Context, name string, grace time.Duration) err
 				return err
 			}
 		}
+		// off means only that the VM may be off. The outer loop checks.
 		off := false
 		for !off {
 			select {

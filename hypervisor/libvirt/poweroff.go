@@ -57,6 +57,7 @@ func showsOutsideCause(log []byte) bool {
 		case has(tracePowerButton):
 			traced, pressed = true, true
 		case has(tracePowerOff):
+			// A power-off is the guest's own decision only if no button press preceded it.
 			traced, pressed, byGuest = true, false, !pressed
 		case has(traceRunState):
 			// For a reboot, libvirt lets the guest power off, and then runs the VM again.

@@ -17,6 +17,7 @@ import (
 // Prepare lets the emulators' group traverse dir and the directories above it. It does the same as "setfacl -m
 // g:GROUP:x", and changes only directories that the group cannot traverse yet.
 func (d *Driver) Prepare(ctx context.Context, dir string) error {
+	// Emulators that run as root need no grants.
 	if d.host.uid == 0 {
 		return ctx.Err()
 	}
@@ -99,6 +100,7 @@ func allowGroup(path string, gid uint32, perm acl.Perm) (changed bool, err error
 	if err := syscall.Stat(path, &st); err != nil {
 		return false, err
 	}
+	// Use the mode's group bits if the group owns the file, and otherwise the bits for others.
 	has := acl.Perm(st.Mode)
 	if st.Gid == gid {
 		has >>= 3

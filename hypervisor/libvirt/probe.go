@@ -89,6 +89,7 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 		}
 	}
 	h.appArmor = hasAppArmor(&caps)
+	// The base label of the DAC security model names the emulators' default user and group.
 	user := ""
 	for _, s := range caps.Host.SecModel {
 		if s.Name != "dac" {

@@ -24,6 +24,7 @@ func (d *Driver) Process(name string) (int, error) {
 	}
 	pid, _ := strconv.Atoi(string(bytes.TrimSpace(text)))
 	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	// The PID file may be stale, so check that the process is this VM's QEMU.
 	if !bytes.Contains(line, []byte("\x00guest="+name+",")) {
 		return 0, fmt.Errorf("%w: the emulator of %s has exited, or is in another PID namespace",
 			hypervisor.ErrNotFound,

@@ -32,6 +32,7 @@ func (d *Driver) Screenshot(ctx context.Context, name string, wake bool) ([]byte
 		switch {
 		case err != nil:
 			return err
+		// v.now is the live domain XML, which exists only while the VM is on.
 		case v.now == nil:
 			return fmt.Errorf("%w: the VM is off", hypervisor.ErrState)
 		}

@@ -60,6 +60,7 @@ func Guests(ctx context.Context, socket string) ([]Guest, error) {
 			case isCode(err, lv.ErrNoDomain): // removed since it was listed
 			case err != nil:
 				return err
+			// A domain without an owner was not defined by Aureole.
 			case g.Owner != "":
 				all = append(all, g)
 			}

@@ -59,6 +59,7 @@ func (h *hub) close() {
 
 // run keeps the event connection open.
 func (h *hub) run() {
+	// told limits the warning to one per outage.
 	wait, told := reconnectMin, false
 	for h.ctx.Err() == nil {
 		subscribed, err := h.relay()
@@ -258,6 +259,7 @@ func (h *hub) send(e hypervisor.Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for w := range h.mu.watchers {
+		// An EventResync names no VM, and goes to every watcher.
 		if w.only == "" || w.only == e.VM || e.VM == "" {
 			w.push(e)
 		}

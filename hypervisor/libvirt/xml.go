@@ -23,6 +23,7 @@ type mark struct {
 	Owner   string   `xml:"owner,attr"`
 }
 
+// parseMark returns the owner named in a domain's metadata element, or "" if there is none.
 func parseMark(text string) string {
 	var m struct {
 		Owner string `xml:"owner,attr"`
@@ -179,6 +180,7 @@ func (d *Driver) devicesXML(s *hypervisor.Spec) *lx.DomainDeviceList {
 		dev.Channels = agentChannels()
 	}
 	// On PCI Express every device needs a port of its own. Add ports for the VM's devices, and spare ones for later.
+	// The 2 stands for the RNG and the balloon.
 	used, spare := len(s.Disks)+len(s.NICs)+len(dev.Channels)+2, d.cfg.SparePorts
 	if s.AllPorts {
 		spare = max(spare, hypervisor.MaxDisks-len(s.Disks))
@@ -250,6 +252,7 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 	if x.Driver.Cache == "" && hasDirectIO(d) {
 		x.Driver.Cache = "none"
 	}
+	// The files are opened through an NBD server. Flush each write, and pause the VM if the server fails.
 	if d.Through != "" {
 		x.Driver.Cache, x.Driver.ErrorPolicy, x.Driver.RErrorPolicy = "writethrough", "stop", "stop"
 	}

@@ -117,6 +117,7 @@ func (d *Driver) Capacity(ctx context.Context) (hypervisor.Capacity, error) {
 // Variables implements hypervisor.Driver. No firmware changes them.
 func (d *Driver) Variables(ctx context.Context, name string) (store []byte, err error) {
 	err = d.view(ctx, "read variables of", name, func(v *vm) error {
+		// Next is the spec for the VM's next start. Live is the one it runs with, or nil while it is off.
 		store = slices.Clone(v.Next.Boot.Variables)
 		return nil
 	})
@@ -286,6 +287,7 @@ func (d *Driver) Get(ctx context.Context, name string) (m hypervisor.VM, err err
 // List implements hypervisor.Driver.
 func (d *Driver) List(ctx context.Context) (list []hypervisor.VM, err error) {
 	err = d.locked(ctx, "list", "the VMs", func() error {
+		// listed caches the result until any VM changes.
 		if list = d.host.listed[d.owner]; list != nil || len(d.host.vms) == 0 {
 			return nil
 		}

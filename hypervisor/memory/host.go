@@ -120,6 +120,7 @@ func cloneSpec(s *hypervisor.Spec) *hypervisor.Spec {
 	return &c
 }
 
+// cloneDisk returns a deep copy without the encryption key, which must not reach the state files.
 func cloneDisk(d hypervisor.Disk) hypervisor.Disk {
 	d.Key, d.Layers = "", slices.Clone(d.Layers)
 	if d.Backing != nil {

@@ -88,6 +88,7 @@ func Serve(ctx context.Context, conn net.Conn, open func(ctx context.Context, na
 		defer w.Close()
 		flags, parallel = readWrite, maxRequests
 	}
+	// NBD_INFO_EXPORT: the type (0), the size and 16 bits of transmission flags.
 	info := binary.BigEndian.AppendUint64([]byte{0, 0}, uint64(export.Size()))
 	err = errors.Join(reply(conn, optGo, repInfo, append(info, 0, flags)), reply(conn, optGo, repAck, nil),
 		conn.SetDeadline(time.Time{}))
@@ -126,6 +127,7 @@ func negotiate(conn io.ReadWriter) (string, error) {
 		case head.Option == optSetMetaContext && bytes.HasSuffix(body, []byte(allocation)):
 			err = errors.Join(reply(conn, head.Option, repMetaContext,
 				append(be.AppendUint32(nil, contextID), allocation...)), reply(conn, head.Option, repAck, nil))
+		// Structured replies are required. The body begins with the length-prefixed export name.
 		case head.Option == optGo && structured && head.Length >= 4 && be.Uint32(body) <= head.Length-4:
 			return string(body[4:][:be.Uint32(body)]), nil
 		default:

@@ -31,6 +31,7 @@ func transmit(ctx context.Context, conn net.Conn, export Export, parallel int) e
 	for in := bufio.NewReaderSize(conn, 8<<10); ; {
 		r, err := readRequest(in, export)
 		if err != nil || r.command == cmdDisconnect {
+			// Requests in flight finish after an orderly disconnect, but are canceled after an error.
 			if err == nil {
 				err = io.EOF
 			} else {
@@ -60,6 +61,7 @@ func readRequest(in io.Reader, export Export) (r request, err error) {
 	}
 	switch _, writable := export.(Writable); {
 	case r.command == cmdDisconnect:
+	// Only a flush has length 0, and every range must lie within the disk.
 	case be.Uint32(head[:]) != requestMagic || (r.length == 0) != (r.command == cmdFlush) || r.offset < 0 ||
 		r.offset > export.Size()-r.length:
 		err = errors.New("nbd: malformed request")
@@ -77,6 +79,7 @@ func readRequest(in io.Reader, export Export) (r request, err error) {
 // respond executes a request and returns the reply.
 func (r request) respond(ctx context.Context, export Export) net.Buffers {
 	be := binary.BigEndian
+	// kind stays 0 (NBD_REPLY_TYPE_NONE) for replies without a payload.
 	var kind uint16
 	var body []byte
 	var err error

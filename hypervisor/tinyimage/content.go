@@ -123,6 +123,7 @@ func (b *build) root(ctx context.Context, modules string) (*tree, error) {
 	text("etc/services", 0o644, "ssh 22/tcp\ndomain 53/udp\nhttp 80/tcp\nhttps 443/tcp\n")
 	text("etc/profile", 0o644, "export PATH=/bin\n")
 	text("etc/os-release", 0o644, "ID=aureole-tiny\nNAME=\"Aureole tiny image\"\nPRETTY_NAME=\"Aureole tiny image\"\n")
+	// busybox's acpid runs this script when the power button is pressed.
 	text("etc/acpi/PWRF/00000080", 0o755, "#!/bin/sh\nexec /bin/poweroff\n")
 	for name, from := range map[string]string{
 		"bin/dropbear": "usr/sbin/dropbear", "bin/dropbearkey": "usr/bin/dropbearkey",
@@ -221,6 +222,7 @@ func (b *build) libraries(t *tree, program string) error {
 		}
 	}
 	for _, need := range needs {
+		// The dynamic loader was added above, at its own path.
 		if _, ok := t.files["lib/"+need]; ok || strings.HasPrefix(need, "ld-linux") {
 			continue
 		}

@@ -78,6 +78,7 @@ func (b *build) bootSector() ([]byte, error) {
 		binary.LittleEndian.PutUint32(e[8:], start/sector)
 		binary.LittleEndian.PutUint32(e[12:], size/sector)
 	}
+	// 0x80 marks the active partition. The types are FAT16 with LBA (0x0e) and Linux (0x83).
 	partition(0, 0x80, 0x0e, bootStart, bootSize)
 	partition(1, 0, 0x83, rootStart, rootSize)
 	mbr[510], mbr[511] = 0x55, 0xaa
@@ -144,6 +145,7 @@ func (b *build) rootPartition(ctx context.Context, path string, root *tree) erro
 		strconv.Itoa(rootSize/4096)); err != nil {
 		return err
 	}
+	// mke2fs has copied the build user's ownership. debugfs corrects it without needing root.
 	script := filepath.Join(b.work, "owners")
 	if err := os.WriteFile(script, []byte(root.owners()), 0o644); err != nil {
 		return err
@@ -152,6 +154,7 @@ func (b *build) rootPartition(ctx context.Context, path string, root *tree) erro
 	if err != nil {
 		return err
 	}
+	// debugfs exits successfully even if a command in its script fails.
 	if strings.Contains(out, "not found") {
 		return fmt.Errorf("debugfs: %s", out)
 	}

@@ -57,6 +57,7 @@ func (b *build) closure(ctx context.Context) ([]string, error) {
 	kernel := false
 	for line := range strings.Lines(out) {
 		name := strings.TrimSpace(line)
+		// Skip relationship lines, virtual packages and foreign architectures.
 		if strings.ContainsAny(name, " <:|") || slices.Contains(names, name) {
 			continue
 		}

@@ -79,6 +79,7 @@ func (t *tree) cpio() ([]byte, error) {
 		}
 	}
 	inode := 0
+	// The header's fields are inode, mode, uid, gid, links, mtime, size, four device numbers, name size and checksum.
 	entry := func(name string, mode uint32, uid int, body []byte) {
 		inode++
 		fmt.Fprintf(&b, "070701%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x",

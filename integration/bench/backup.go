@@ -65,6 +65,7 @@ func duringBackup(ctx context.Context, e *env, round int) (get, put sample, err 
 	}
 	get, put, err = foreground(ctx, e, e.duration)
 	_ = cmd.Process.Kill()
+	// A clean exit means that the backup finished before the kill.
 	if cmd.Wait() == nil {
 		err = errors.Join(err, errors.New("the backup ended before the measurement; make it shorter"))
 	}

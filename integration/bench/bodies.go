@@ -168,6 +168,7 @@ func multipart(clients []*client, bucket, key string, part payload, parts int) e
 	if err := first.want(200, func(b []byte) error { _, err := response.Write(b); return err }); err != nil {
 		return err
 	}
+	// CompleteMultipartUpload can still fail after sending status 200.
 	if !bytes.Contains(response.Bytes(), []byte("<ETag>")) {
 		return fmt.Errorf("complete: %s", response.Bytes())
 	}

@@ -20,12 +20,12 @@ import (
 
 // The ceiling is a server that does less than any S3 server that syncs its writes. It computes the SHA-256 of a body,
 // writes the body over old blocks of one file, and shares each sync among all waiting requests. It checks no signature,
-// computes no ETag and stores no keys. Its speed is an upper bound for the goals on the benchmark host.
+// computes no ETag and stores no keys. Its speed is an upper bound for S3 upload performance on the benchmark host.
 
 const (
 	ceilingFlag = "serve-ceiling"
 	logSize     = 512 * mib
-	batchSize   = 4 * mib // more than 32 clients send at a time
+	batchSize   = 4 * mib // large enough for one request from each of 32 clients
 	blockSize   = 4 * kib
 )
 
@@ -112,6 +112,7 @@ func newRingLog(dir string) (*ringLog, error) {
 	}
 	// Direct I/O needs aligned buffers, which mmap provides.
 	memory, err := unix.Mmap(-1, 0, 2*batchSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	// Write the whole file now, so that later syncs need not allocate blocks.
 	for at := 0; err == nil && at < logSize; at += len(memory) {
 		_, err = f.Write(memory)
 	}

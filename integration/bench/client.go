@@ -73,6 +73,7 @@ func (c *client) do(sink func([]byte) error) (response, error) {
 	c.req.Host = c.host
 	c.signer.SignV4(&c.req, now)
 	c.head = c.req.AppendHead(c.head[:0])
+	// Up to 128 KiB is copied behind the header. More is sent with writev.
 	if n := len(c.req.Body); n > 0 && n <= 128<<10 {
 		c.head = append(c.head, c.req.Body...)
 		if _, err := c.conn.Write(c.head); err != nil {

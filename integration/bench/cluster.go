@@ -54,6 +54,7 @@ func (t *target) startCluster(nodes int, opts harness.Options) error {
 	return errors.Join(t.settle(), t.prepare())
 }
 
+// settle waits until the cluster reports that it has settled.
 func (t *target) settle() error {
 	_, err := t.server.ClusterWhen(10*time.Minute, harness.Cluster.Settled)
 	return err
@@ -139,6 +140,7 @@ func runCluster(ctx context.Context, c config, opts harness.Options) error {
 		}
 		targets = append(targets, minio)
 	}
+	// c.before is the binary of another Aureole version to compare with.
 	if c.before != "" {
 		err := errors.Join(os.Setenv("AUREOLE_TEST_BINARY", c.before), before.startCluster(c.nodes, opts))
 		if err != nil {
@@ -146,6 +148,7 @@ func runCluster(ctx context.Context, c config, opts harness.Options) error {
 		}
 		before.name, targets = "before", append(targets, &before)
 	}
+	// The ceiling is a minimal relay server that gives an upper bound on download speed.
 	if c.ceiling {
 		ceiling, stop, err := startCeiling(relayFlag, opts.Dir)
 		if err != nil {

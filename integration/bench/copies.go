@@ -33,6 +33,7 @@ func copyScenario(name, title string, ontoItself bool) scenario {
 				from, to := keys(i)
 				workers[i] = func(seq int) (int64, error) { return 0, e.clients[i].copy(e.bucket, from, to, seq) }
 			}
+			// drive runs the workers concurrently for e.duration; 0 means no limit on operations.
 			s, err := drive(ctx, e.target, workers, e.duration, 0)
 			if err == nil {
 				_, to := keys(0)

@@ -139,6 +139,7 @@ func (p *pair) compare(ctx context.Context, c config, w workload) error {
 		fmt.Printf("%20s", name)
 		for _, values := range rounds[i] {
 			f := measurementOf(values)
+			// Only the ratio row (i == 2) gets two decimals.
 			fmt.Printf("%10.*f ±%2.0f%%", i/2*2, f.median, 100*f.spread)
 		}
 		fmt.Println()

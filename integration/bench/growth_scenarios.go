@@ -133,6 +133,7 @@ func bulkLoad(ctx context.Context, db *sql.DB, n int) error {
 	const step = 50_000
 	var shard, revision int
 	var prefix, record []byte
+	// Strip the key's 12-digit number to get the prefix that all copies share.
 	err := db.QueryRow("SELECT shard, LEFT(k, LENGTH(k) - 12), rev, v FROM kv WHERE k LIKE ?", "%"+growthKey(0)).
 		Scan(&shard, &prefix, &revision, &record)
 	for first := 1; first < n && err == nil; first += step {

@@ -43,6 +43,7 @@ func runLifecycle(ctx context.Context, c config, server *harness.Server) error {
 func fillVersions(ctx context.Context, e *env, bucket string) error {
 	c := e.clients[0]
 	keys := e.million / 2
+	// The "-done" object shows that an earlier run has filled the bucket.
 	if c.headObject(bucket, listKey(shuffled(keys-1))+"-done") == nil {
 		return nil
 	}
@@ -138,6 +139,7 @@ func lifecyclePass(ctx context.Context, e *env, bucket string) error {
 	}
 	e.resetPeak()
 	done := make(chan outcome, 1)
+	// Run the lifecycle pass in the background, and measure windows of requests until it ends.
 	go func() {
 		begin := time.Now()
 		text, err := e.server.CLI("admin", "lifecycle")
@@ -154,6 +156,7 @@ func lifecyclePass(ctx context.Context, e *env, bucket string) error {
 			if o.err != nil {
 				return o.err
 			}
+			// The last window only partly overlaps the pass, so use it only if there is no other.
 			if len(get) == 0 {
 				get, put = append(get, g), append(put, p)
 			}
@@ -169,6 +172,7 @@ func lifecyclePass(ctx context.Context, e *env, bucket string) error {
 func ms(d time.Duration) float64 { return float64(d) / 1e6 }
 
 func report(e *env, get, put []sample, get0, put0 sample) {
+	// Despite its name, worst returns the medians over the windows.
 	worst := func(list []sample) (p50, p99, rate float64) {
 		var p50s, p99s, rates []float64
 		for _, s := range list {

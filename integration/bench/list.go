@@ -15,6 +15,7 @@ const perPrefix = 100
 func listKey(n int) string { return fmt.Sprintf("p%04d/%06d", n/perPrefix, n) }
 
 func fillListing(ctx context.Context, e *env) error {
+	// This entry only records that the bucket has been filled.
 	if e.keys["list"] != nil {
 		return nil
 	}
@@ -84,6 +85,7 @@ func listScenarios() []scenario {
 		prepare: fillListing,
 		run: func(ctx context.Context, e *env) (sample, error) {
 			return drive(ctx, e.target, e.workers(clients, func(c *client, seq int) (int64, error) {
+				// Multiplying by the prime 7919 scatters the requests over the prefixes.
 				n, _, _, err := c.page(e.listBucket(),
 					fmt.Sprintf("list-type=2&prefix=p%04d%%2F", seq*7919%(e.objects/perPrefix)))
 				if err == nil && n != perPrefix {

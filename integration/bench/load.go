@@ -45,8 +45,8 @@ func (s sample) cpuPer1000() float64 {
 // worker performs one operation and returns the number of transferred bytes. seq counts the operations of all workers.
 type worker func(seq int) (int64, error)
 
-// drive runs the workers concurrently and returns the measurement. It stops after the duration d or after limit
-// operations; 0 means no limit.
+// drive runs the workers concurrently and returns the measurement. It stops after limit operations or, if limit is 0,
+// after d.
 func drive(ctx context.Context, t *target, workers []worker, d time.Duration, limit int) (sample, error) {
 	t.resetPeak()
 	before := t.usage()

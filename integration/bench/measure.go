@@ -50,6 +50,7 @@ func measureAll(ctx context.Context, c config, targets []*target) (*table, error
 				}
 				e := envs[i]
 				unix.Sync() // otherwise a server that syncs waits for the dirty pages of the previous server
+				// Give each measurement of the scenario a distinct number.
 				e.round = round*len(envs) + turn
 				finish := func() error { return nil }
 				if c.pprof != "" && round == 0 && i == 0 {

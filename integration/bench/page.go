@@ -63,6 +63,7 @@ func (t *table) markdown(plot string) string {
 	b.WriteString("| test | Aureole | its p99 | MinIO | speed to MinIO | CPU to MinIO |\n|---|--:|--:|--:|--:|--:|\n")
 	var peak [2]float64
 	for _, r := range t.Rows {
+		// Target 0 is Aureole, and target 1 is MinIO.
 		unit, ratio := "/s", r.ratio(1, r.speed)
 		if r.MB {
 			unit = " MB/s"

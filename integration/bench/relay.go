@@ -24,6 +24,7 @@ const relayFlag, relayStep = "serve-relay", 256 * kib
 
 // serveRelay prints its address and serves until the process is killed.
 func serveRelay(dir string) error {
+	// httptest is used only for its certificate and its loopback listeners.
 	certified := httptest.NewTLSServer(nil)
 	server := &tls.Config{Certificates: certified.TLS.Certificates, DynamicRecordSizingDisabled: true}
 	client := certified.Client().Transport.(*http.Transport).TLSClientConfig
@@ -81,6 +82,7 @@ func everyOtherStep(name string, off int64, buf []byte, send func() error) error
 		if _, err = f.ReadAt(buf, off); err == io.EOF {
 			return nil
 		} else if err == nil {
+			// Only the cost of the checksum matters, not its result.
 			crc32.Checksum(buf, crc32.MakeTable(crc32.Castagnoli))
 			err = send()
 		}

@@ -86,6 +86,7 @@ func (e *env) split(n int) (last []*target) {
 // degradedReads compares read throughput on a healthy cluster with throughput when one node per parity fragment is
 // down. The two measurements alternate.
 func degradedReads(ctx context.Context, e *env) (err error) {
+	// A third of the fragments are parity: 2+1 on three nodes, 4+2 on six.
 	lost := e.split(len(e.target.nodes()) / 3)
 	defer func() { e.others = append(e.others, lost...) }()
 	read := func() float64 {
@@ -135,6 +136,7 @@ func (e *env) sumMetric(name string) (sum float64) {
 func (e *env) sent() (bytes []float64) {
 	for _, n := range e.target.nodes() {
 		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", n.pid()))
+		// The extra element makes field return 0 if the file could not be read.
 		fields := append(strings.Fields(string(text)), "")
 		field := func(name string) float64 {
 			v, _ := strconv.ParseFloat(fields[slices.Index(fields, name)+1], 64)

@@ -68,6 +68,7 @@ func grow(ctx context.Context, e *env) error {
 			}},
 			{"list", func(c *client, seq int) error {
 				after := listKey(rand.IntN(have * 9 / 10)) // at least a full page follows
+				// The slash at index 5 of the key must be escaped.
 				_, _, _, err := c.page(e.bucket, "list-type=2&max-keys=1000&start-after="+after[:5]+"%2F"+after[6:])
 				return err
 			}},
@@ -81,6 +82,7 @@ func grow(ctx context.Context, e *env) error {
 				}
 				rates = append(rates, s.rate())
 				cpu = append(cpu, s.cpuPer1000())
+				// For listings, report the median latency in milliseconds instead of the rate.
 				if op.name == "list" {
 					rates[len(rates)-1] = float64(s.P50) / 1e6
 				}
@@ -211,6 +213,7 @@ func memory(ctx context.Context, e *env) error {
 	fmt.Printf("LIST of %d keys: %d pages in %v, %.2f ms per page at p50, peak RSS %.0f MiB, RSS %.0f MiB\n", keys,
 		s.Ops+1, s.Elapsed.Round(time.Millisecond),
 		float64(s.P50)/1e6, mibs(s.PeakRSS), mibs(u.RSS))
+	// The uploads above added 64 objects.
 	if want := e.million + 64; keys != want {
 		return fmt.Errorf("the listing gave %d keys, want %d", keys, want)
 	}

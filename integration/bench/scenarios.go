@@ -90,6 +90,7 @@ func (e *env) readSet() int {
 	return 10_000
 }
 
+// putScenario returns a scenario that uploads new objects. duration is a multiple of the -duration flag.
 func putScenario(name, title string, size, clients int, duration int) scenario {
 	return scenario{name: name, title: title, run: func(ctx context.Context, e *env) (sample, error) {
 		bodies := e.payloads(size, 64)
@@ -103,6 +104,7 @@ func putScenario(name, title string, size, clients int, duration int) scenario {
 func readScenario(name, title string, clients int, op func(e *env, c *client, n int) error) scenario {
 	return scenario{name: name, title: title,
 		prepare: func(ctx context.Context, e *env) error {
+			// The read scenarios share their objects. This entry only records that they have been written.
 			if e.keys["read"] != nil {
 				return nil
 			}
@@ -220,6 +222,8 @@ func mixedScenario() scenario {
 				c := e.clients[w]
 				missing := map[int]bool{} // objects of this worker that were deleted in this round
 				rng := rand.New(rand.NewPCG(uint64(w), uint64(e.round)))
+				// pick returns a random object of this worker that is deleted (gone) or present, or -1 if it finds
+				// none.
 				pick := func(gone bool) int {
 					for range 200 {
 						n := w*own + rng.IntN(own)

@@ -46,6 +46,7 @@ func sessionTarget(t target) (_ *target, err error) {
 		allow(`"Action":"sts:AssumeRole","Principal":{"AWS":"arn:aws:iam::%s:user/bench"}`, account))
 	for i := range 10 {
 		bucket := fmt.Sprint("other", i)
+		// Only the last policy grants access, so that all ten must be evaluated.
 		if i == 9 {
 			bucket = t.bucket
 		}

@@ -18,7 +18,7 @@ import (
 type target struct {
 	name   string
 	wire   wire.Target
-	server *harness.Server // nil for the peer
+	server *harness.Server // nil for a peer, which is another S3 server to compare with
 	peer   int             // process ID of the peer; 0 if unknown
 	data   []string        // data directories, to measure disk usage; nil if unknown
 	bucket string
@@ -121,6 +121,7 @@ func listener(host string) int {
 		}
 		for line := range bytes.Lines(b) {
 			f := strings.Fields(string(line))
+			// Fields 1, 3 and 9 are the local address, the state (0A is LISTEN) and the inode.
 			if len(f) > 9 && f[3] == "0A" && strings.HasSuffix(f[1], suffix) {
 				inodes["socket:["+f[9]+"]"] = true
 			}

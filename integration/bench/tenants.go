@@ -273,6 +273,7 @@ func compareTails(ctx context.Context, c config, a, b *resident) (missed error) 
 		stop := a.flood(ctx)
 		onset, err := b.measure(ctx, time.Second, 1, b.calls("")...)
 		busy, busyErr := b.measure(ctx, c.duration, 1, b.calls("")...)
+		// Turns are the concurrency slots of the server's fair queuing.
 		turns, metricErr := a.server.Metric("aureole_call_turns")
 		took, importErr := b.importSector(ctx)
 		served, refused := stop()

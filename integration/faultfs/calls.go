@@ -38,6 +38,7 @@ func (f faulty) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (r fuse.Rea
 	d := f.d
 	d.mu.Lock()
 	d.reads.Bytes += int64(in.Size)
+	// A read that does not continue the previous one counts as a seek.
 	if in.NodeId != d.file || in.Offset != d.end {
 		d.reads.Seeks++
 	}

@@ -67,6 +67,7 @@ func Ext4(t testing.TB, dir string, size int64) {
 func Fill(t testing.TB, dir string) (release func()) {
 	t.Helper()
 	f := testutil.MustGet(os.CreateTemp(dir, "filler"))(t)
+	// The unlinked file holds its space until it is closed.
 	testutil.Must(t, os.Remove(f.Name()))
 	for size, step := int64(0), int64(64<<20); step >= 4096; {
 		if err := unix.Fallocate(int(f.Fd()), 0, size, step); err == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/tier"
 )
 
+// gateRecord returns the file that logs every attempt of the release gate ("make test-all").
 func (r *runner) gateRecord() record { return record(filepath.Join(r.dir, "gate.jsonl")) }
 
 // gate runs the suites that have not passed yet, and prints the results of all. It fails unless all have passed.

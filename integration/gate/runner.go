@@ -140,6 +140,7 @@ func (r *runner) runMake(ctx context.Context, s tier.Suite, tree string, a *atte
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that a signal reaches the tests and their servers
 	cmd.WaitDelay = gracePeriod
 	cmd.Cancel = func() error {
+		// The parent context is still live, so this is the timeout rather than an interrupt.
 		if ctx.Err() == nil {
 			return syscall.Kill(-cmd.Process.Pid, syscall.SIGQUIT) // a Go test that hangs prints its goroutines
 		}

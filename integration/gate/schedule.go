@@ -38,6 +38,7 @@ func thisMachine() (machine, error) {
 func (m machine) admits(s tier.Suite, running []tier.Suite) bool {
 	cores, gib := s.Cores, s.GiB
 	for _, other := range running {
+		// Quiet suites depend on timing and run alone. Only one suite at a time may use libvirtd.
 		if s.Has(tier.Quiet) || other.Has(tier.Quiet) || s.Has(tier.Libvirt) && other.Has(tier.Libvirt) {
 			return false
 		}

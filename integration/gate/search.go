@@ -47,6 +47,7 @@ func (r *runner) search(ctx context.Context, suites []tier.Suite, budget time.Du
 // searchOrder puts the suites first that have waited longest, so that several short searches cover all suites.
 // SearchOnly suites come before those, because they are too long to start later.
 func searchOrder(suites []tier.Suite, earlier []attempt) []tier.Suite {
+	// A suite's rank is the position of its latest attempt, or 0 if it has never run.
 	rank := map[string]int{}
 	for i, a := range earlier {
 		rank[a.Suite] = i + 1

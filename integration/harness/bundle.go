@@ -36,6 +36,7 @@ func Bundle(t *testing.T, name, kind string, content []byte, cloud, maker string
 	testutil.Must(t, w.Close())
 	testutil.MustGet(z.Write(archive.Bytes()))(t)
 	testutil.Must(t, z.Close())
+	// The key doubles as the IV. The padding is PKCS #7.
 	key, padding := []byte("sixteen bytes..."), 16-packed.Len()%16
 	part := append(packed.Bytes(), bytes.Repeat([]byte{byte(padding)}, padding)...)
 	cipher.NewCBCEncrypter(testutil.MustGet(aes.NewCipher(key))(t), key).CryptBlocks(part, part)

@@ -16,8 +16,9 @@ type Cluster struct {
 	Nodes []struct {
 		Name, State, Failure string
 		Up, Coordinator      bool
-		Votes, Leads         int
-		Blobs                int64
+		// Votes and Leads count the Raft shards in which the node is a voter and the leader.
+		Votes, Leads int
+		Blobs        int64
 	} `json:"members"`
 	Hosts []struct {
 		Name      string

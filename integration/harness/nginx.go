@@ -17,6 +17,7 @@ import (
 // The result describes the proxy's endpoint.
 func Nginx(t *testing.T, s *Server, proxyAddress string) *Server {
 	t.Helper()
+	// Tests run in their package directory, two levels below the repository's root.
 	page := testutil.MustGet(os.ReadFile("../../docs/how-to/proxy.md"))(t)
 	_, conf, _ := strings.Cut(string(page), "```nginx\n")
 	conf, _, _ = strings.Cut(conf, "```")

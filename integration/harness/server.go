@@ -55,7 +55,7 @@ type Server struct {
 	bin  string
 	args []string
 
-	others []*Server // see inCluster
+	others []*Server // the other two nodes, if AUREOLE_TEST_CLUSTER is set
 
 	mu      sync.Mutex
 	cmd     *exec.Cmd
@@ -149,6 +149,7 @@ func New(opts Options) (*Server, error) {
 // asksForInit reports whether the last start was refused because the directory is not initialized.
 func (s *Server) asksForInit() bool {
 	log := s.LogTail(4 << 10)
+	// Launch writes this marker to the log before each start.
 	return strings.Contains(log[max(0, strings.LastIndex(log, "--- harness:")):], "aureole cluster init")
 }
 
@@ -238,7 +239,7 @@ func (s *Server) exitErr() error {
 	return s.waitErr
 }
 
-// PID returns the process ID, or 0 if the process is not running.
+// PID returns the ID of the most recently started process, or 0 if none was started.
 func (s *Server) PID() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -145,6 +145,7 @@ func (tf *Terraform) Import(rest string, except ...string) {
 			}
 			a := i.Attributes
 			if strings.HasSuffix(r.Type, "_policy_attachment") {
+				// Only one of User, Group and Role is set.
 				id = a.User + a.Group + a.Role + "/" + a.Policy
 			}
 			forget = append(forget, at)
@@ -153,6 +154,7 @@ func (tf *Terraform) Import(rest string, except ...string) {
 	}
 	tf.Run(forget...)
 	tf.file("imports.tf", imports.String())
+	// The first two elements of forget are the subcommand.
 	tf.Apply(fmt.Sprintf("Apply complete! Resources: %d imported, %s.", len(forget)-2, rest))
 }
 

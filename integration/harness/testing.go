@@ -16,6 +16,7 @@ func Start(t testing.TB, opts Options) *Server {
 	if opts.Dir == "" {
 		opts.Dir = t.TempDir()
 	}
+	// AUREOLE_TEST_INDEX and AUREOLE_TEST_CLUSTER can rerun any test with a MySQL index or on three nodes.
 	opts, others := inCluster(t, withIndexStore(t, opts))
 	s, err := New(opts)
 	if err != nil {

@@ -40,6 +40,7 @@ func Tool(t testing.TB, name string) string {
 			return path
 		}
 	}
+	// Size returns its second argument under the build tag long.
 	t.Fatalf("%s is not at %q: run %q as root", name, candidates, testutil.Size("make setup WHAT=system", "make setup"))
 	return ""
 }

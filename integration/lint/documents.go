@@ -23,8 +23,9 @@ var (
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	localLink   = regexp.MustCompile(`\]\(([^):\s]+)\)`)
 	notInAnchor = regexp.MustCompile(`[^\pL\pN_ -]`)
-	unseen      = regexp.MustCompile(`\]\([^)]*\)|<!--.*?-->`)
-	longWord    = regexp.MustCompile(`[\w-]{7,}`)
+	// unseen matches text that is not rendered: link targets and HTML comments.
+	unseen   = regexp.MustCompile(`\]\([^)]*\)|<!--.*?-->`)
+	longWord = regexp.MustCompile(`[\w-]{7,}`)
 )
 
 // Document checks the size and the links of a Markdown file, and that a page for users names no commit.
@@ -69,6 +70,7 @@ func forUsers(name string) bool {
 	return path.Dir(name) == "." || strings.HasPrefix(name, "docs/") || strings.HasPrefix(name, "examples/")
 }
 
+// isCommit reports whether a word looks like an abbreviated or full Git commit hash.
 func isCommit(word string) bool {
 	const digits, letters = "0123456789", "abcdef"
 	return (len(word) <= 12 || len(word) == 40) && strings.Trim(word, digits+letters) == "" &&

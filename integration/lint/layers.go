@@ -279,6 +279,7 @@ func layerOf(path string) ([]string, bool) {
 
 func libraryAllowed(imp, from string) bool {
 	for lib, allowed := range libraries {
+		// An entry also covers subpackages, except for log and net/http, so that log/slog is allowed.
 		if imp == strings.TrimSuffix(lib, "/") ||
 			strings.HasPrefix(imp, strings.TrimSuffix(lib, "/")+"/") && lib != "log" && lib != "net/http" {
 			return matches(from, allowed)

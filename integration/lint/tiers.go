@@ -41,6 +41,7 @@ func recipe(makefile, target string) string {
 
 // runs reports whether the recipe of a tier runs a test that has the tier's tag.
 func runs(t tier.Tier, makefile string, test tier.Test) bool {
+	// integration/runtests runs a tier that has steps. Other tiers have "go test" lines in the Makefile.
 	if t.Steps != nil {
 		return strings.Contains(makefile, "$(RUNTESTS) "+t.Target+" ")
 	}

@@ -124,6 +124,7 @@ func checkTerms(text string, report func(offset int, what string)) {
 			continue
 		}
 		for _, m := range t.pattern.FindAllStringSubmatchIndex(text, -1) {
+			// The capturing group matched, which marks acceptable wording (see avoid).
 			if len(m) > 2 && m[2] >= 0 {
 				continue
 			}
@@ -137,6 +138,7 @@ func checkTerms(text string, report func(offset int, what string)) {
 func checkGoTerms(file *ast.File, implementsStore bool, report func(at token.Pos, what string)) {
 	for _, group := range file.Comments {
 		checkTerms(group.Text(), func(_ int, what string) {
+			// The suffix matches both "The" and "the".
 			if !implementsStore || !strings.HasSuffix(what, "he store") {
 				report(group.Pos(), what)
 			}

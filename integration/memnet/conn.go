@@ -56,9 +56,11 @@ func (c *conn) Read(p []byte) (int, error) {
 			return 0, c.opError("read", c.err)
 		case expired(c.readDeadline):
 			return 0, c.opError("read", os.ErrDeadlineExceeded)
+		// Nothing is in transit, or a partition holds it back, so wait.
 		case len(c.in.segments) == 0 || !c.n.passes(c.remote.Addr(), c.local.Addr()):
 		case expired(c.in.segments[0].arrives):
 			return c.in.read(p)
+		// Wake when the next segment arrives, if that is before the deadline.
 		case wake.IsZero() || c.in.segments[0].arrives.Before(wake):
 			wake = c.in.segments[0].arrives
 		}
@@ -109,6 +111,7 @@ func (c *conn) Write(p []byte) (n int, err error) {
 	}
 }
 
+// send queues data for the peer. nil ends the stream. c.n.mu must be held.
 func (c *conn) send(data []byte) {
 	c.out.segments = append(c.out.segments, segment{data, time.Now().Add(c.delay)})
 	c.out.unread += len(data)

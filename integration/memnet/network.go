@@ -178,6 +178,7 @@ func (h Host) DialContext(ctx context.Context, network, address string) (net.Con
 
 func (h Host) connect(ctx context.Context, name string, to netip.AddrPort) (*conn, error) {
 	n, delay := h.n, latency*(1+rand.N(time.Duration(3)))
+	// The handshake takes one round trip.
 	time.Sleep(2 * delay)
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -23,6 +23,7 @@ func await(t testing.TB, try func() error) {
 
 // ReplicasOf returns the other two machines of a primary's shard.
 func ReplicasOf(primary int) [2]int {
+	// The tablets of shard N run on machines N1, N2 and N3.
 	first := primary/10*10 + 1
 	return [2]int{first + (primary-first+1)%3, first + (primary-first+2)%3}
 }
@@ -50,6 +51,7 @@ func (v *Vitess) RestoreReplicas(t testing.TB, shard string) (replaced int) {
 	await(t, func() error {
 		primary := v.Primary(t, shard)
 		for _, machine := range ReplicasOf(primary) {
+			// Replace a tablet that has commits which await an acknowledgment, or which the primary lacks.
 			if status(machine, "source_wait_sessions") != "0" || !v.includes(t, primary, machine) {
 				if v.Primary(t, shard) != primary || status(primary, "source_clients") == "0" {
 					return fmt.Errorf("machine %d is not an established primary", primary)
@@ -93,6 +95,7 @@ func (v *Vitess) Reshard(t testing.TB, shard string, switched func()) []string {
 		switched()
 	}
 	testutil.Must(t, workflow("complete"))
+	// The tens digit of a machine is the number of its shard.
 	v.Run(t, "remove-shard", old/10)
 	return halves
 }

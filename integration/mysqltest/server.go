@@ -114,6 +114,7 @@ func (s *Server) start() error {
 		select {
 		case <-s.exited:
 			exit = errors.New("mysqld has exited")
+			// Stop polling. exit is reported below.
 			return nil
 		default:
 			return s.exec("", "DO 1")

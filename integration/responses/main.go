@@ -62,7 +62,9 @@ func check(file, dir string) (missing []string, held int, err error) {
 		return nil, 0, err
 	}
 	for _, operation := range slices.Sorted(maps.Keys(claims)) {
+		// claim checks that the test by, or one in or, got code from the operation. An empty code means success.
 		claim := func(by, code string, or ...string) {
+			// "never: REASON" marks a response that no test is expected to produce.
 			if strings.HasPrefix(by, "never: ") {
 				return
 			}

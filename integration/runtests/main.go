@@ -96,6 +96,7 @@ func command(step tier.Step, tests []tier.Test, flags []string) (*exec.Cmd, erro
 	if err != nil {
 		return nil, err
 	}
+	// go test starts packages in the order of its arguments.
 	for _, p := range step.First {
 		args = append(args, "./"+p)
 	}

@@ -106,6 +106,7 @@ func (r *report) add(e event) {
 		if r.verbose || !isNoise(e.Output) {
 			output.WriteString(e.Output)
 		}
+	// Ignore everything but the end of a top-level test or a package.
 	case subtest || e.Action != "pass" && e.Action != "fail" && e.Action != "skip":
 	case test == "":
 		r.endPackage(pkg, e)

@@ -87,7 +87,7 @@ func (c *Client) Fill(ctx context.Context, count func(quota int) int) (h Holding
 
 // Repeat makes the calls with the numbers from 0 to count-1 over several connections, and stops at the first failure.
 func (c *Client) Repeat(ctx context.Context, count int, call func(n int) Call) error {
-	c.Close() // the server may close connections that are idle for that long
+	c.Close() // the server may close c's own connections, which stay idle meanwhile
 	var next atomic.Int64
 	all, ctx := errgroup.WithContext(ctx)
 	for range min(count, 8) {

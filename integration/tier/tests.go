@@ -44,6 +44,7 @@ func Find(fsys fs.FS) ([]Test, error) {
 func ignored(fsys fs.FS, dir string) bool {
 	_, err := fs.Stat(fsys, path.Join(dir, "go.mod"))
 	base := path.Base(dir)
+	// A directory with a go.mod is another module.
 	return err == nil || base == "testdata" || base[0] == '.' || base[0] == '_'
 }
 
@@ -93,6 +94,7 @@ func tagOf(file *ast.File) (string, error) {
 			return NoTier, nil
 		}
 	}
+	// A file without a build constraint belongs to the default tier, whose tag is empty.
 	return "", nil
 }
 

@@ -62,6 +62,7 @@ func (c *Client) Do(r *Request) (*Reply, error) {
 	}
 	c.signer.SignV4(r, time.Now())
 	c.buf = append(r.AppendHead(c.buf[:0]), r.Body...)
+	// Read even after a failed write: the server may have responded before it read the whole request.
 	_, writeErr := c.conn.Write(c.buf)
 	reply, err := ReadReply(c.br, r.Method)
 	if err != nil {

@@ -42,6 +42,7 @@ func (s *Signer) PresignV2(r *Request, expires time.Time) {
 func (s *Signer) v2(r *Request, date string) string {
 	var b strings.Builder
 	b.WriteString(r.Method + "\n" + r.Get("Content-MD5") + "\n" + r.Get("Content-Type") + "\n")
+	// With X-Amz-Date, SigV2 leaves the date line empty.
 	if r.Get("X-Amz-Date") == "" {
 		b.WriteString(date)
 	}

@@ -200,6 +200,7 @@ func (s *Signer) scope(date string) string {
 	return date[:8] + "/" + s.Region + "/" + s.service() + "/aws4_request"
 }
 
+// prepare derives the signing key for a date, unless it is cached.
 func (s *Signer) prepare(date string) {
 	if s.day == date[:8] && s.mac != nil {
 		return

@@ -126,6 +126,7 @@ var broadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})
 // nil if there is no reply.
 func Respond(b []byte, lease Lease) (*dhcpv4.DHCPv4, netip.Addr) {
 	m, err := dhcpv4.FromBytes(b)
+	// Ignore relayed requests, and requests for any MAC but the interface's own.
 	if err != nil || m.OpCode != dhcpv4.OpcodeBootRequest || !m.GatewayIPAddr.IsUnspecified() ||
 		m.ClientHWAddr.String() != lease.MAC.String() {
 		return nil, netip.Addr{}
@@ -161,7 +162,7 @@ func Respond(b []byte, lease Lease) (*dhcpv4.DHCPv4, netip.Addr) {
 	}
 	to := lease.Addr
 	if m.IsBroadcast() && m.ClientIPAddr.IsUnspecified() {
-		// Avoid broadcasts, because the kernel also delivers them to this server.
+		// Broadcast only if the client needs it, because the kernel also delivers broadcasts to this server.
 		to = broadcast
 	}
 	if m.MessageType() != dhcpv4.MessageTypeInform {

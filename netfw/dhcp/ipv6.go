@@ -26,6 +26,7 @@ func RespondIPv6(b []byte, lease Lease, serverMAC net.HardwareAddr) []byte {
 	}
 	server, client := &dhcpv6.DUIDLL{HWType: iana.HWTypeEthernet, LinkLayerAddr: serverMAC}, m.Options.ClientID()
 	// A refusal would make clients wait for a long time, so a guest without an address gets no reply.
+	// Also ignore messages for another server, and those that lack a required client ID.
 	if id := m.Options.ServerID(); id != nil && !id.Equal(server) ||
 		client == nil && m.MessageType != dhcpv6.MessageTypeInformationRequest ||
 		!lease.IPv6.IsValid() && m.MessageType == dhcpv6.MessageTypeSolicit {

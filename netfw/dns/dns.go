@@ -90,6 +90,7 @@ type Server struct {
 	limits   Limits
 	zone     func() *Zone
 	upstream func() []string
+	// slots limits concurrent forwarded questions, and hostedSlots concurrent hosted zone lookups.
 	slots    chan struct{}
 	lookups  *rate.Limiter
 	udp, tcp *dns.Server
@@ -170,6 +171,7 @@ func (s *Server) serve(w dns.ResponseWriter, q *dns.Msg) {
 	}
 	from, _ := netip.ParseAddrPort(w.RemoteAddr().String()) // the kernel supplies this address, so it always parses
 	m := s.resolve(q, w, from.Addr(), 0)
+	// Only the public server has no upstream. Its smaller limit curbs amplification attacks.
 	if udp && s.upstream == nil {
 		m.Truncate(min(maxResponseSize(q), maxPublicUDPSize))
 	} else if udp {
@@ -219,6 +221,7 @@ func (s *Server) Respond(q *dns.Msg, from netip.Addr) *dns.Msg {
 		}
 		return m
 	}
+	// Next, try the tenants' Route 53 hosted zones.
 	if s.hosted(m, z, name, from) {
 		return m
 	}

@@ -34,6 +34,7 @@ func (s *Server) synthesize(q, m *dns.Msg, w dns.ResponseWriter) *dns.Msg {
 			}
 		}
 	}
+	// A truncated response is passed on, so that the client retries over TCP.
 	if !out.Truncated && !slices.ContainsFunc(out.Answer, isAAAA) {
 		return m
 	}

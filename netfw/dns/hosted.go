@@ -20,6 +20,7 @@ const maxCNAMEs = 8 // maximum length of a CNAME chain
 
 // hosted fills the response m from the tenants' zones, and reports whether m is now final.
 func (s *Server) hosted(m *dns.Msg, z *Zone, name string, from netip.Addr) bool {
+	// On the public server, which has no network, tenants' zones cannot override the server's own domain.
 	if z.Public.Hosted == nil || z.Network == "" && z.Domain != "" && strings.HasSuffix("."+name, "."+z.Domain) {
 		return false
 	}
@@ -69,6 +70,7 @@ func (s *Server) resolve(q *dns.Msg, w dns.ResponseWriter, from netip.Addr, dept
 	}
 	next := q.Copy()
 	next.Question[0].Name = cname.Target
+	// Without recursion, a target outside these zones is refused. The client then gets the CNAME alone.
 	if rest := s.resolve(next, w, from, depth+1); rest.Rcode != dns.RcodeRefused ||
 		m.RecursionAvailable && q.RecursionDesired {
 		m.Rcode, m.Truncated, m.Answer, m.Ns = rest.Rcode, rest.Truncated, append(m.Answer, rest.Answer...), rest.Ns

@@ -46,6 +46,7 @@ func rulesOf(listing, chain string) (rules []string) {
 // as Docker's own policy does. listing shows Docker's bridges, which may have any name. Bridges with Docker's default
 // names are blocked as soon as they are created.
 func (f Firewalls) dockerRules(listing string, links []net.Interface) []string {
+	// usual matches the bridge names that Docker generates. named collects Docker's bridges with custom names.
 	usual, bridge := regexp.MustCompile(`^br-[0-9a-f]{12}$`), regexp.MustCompile(`^br-[\w.-]+$`)
 	var named []string
 	for _, m := range regexp.MustCompile(`(?m)^-A \S+ -o (\S+) -j DOCKER$`).FindAllStringSubmatch(listing, -1) {
@@ -54,6 +55,7 @@ func (f Firewalls) dockerRules(listing string, links []net.Interface) []string {
 		}
 	}
 	from, rules := "-i "+f.uplinks(), []string{"-o " + f.uplinks() + " -j ACCEPT"}
+	// Exempt br-* bridges that are not Docker's from the DROP rule for br-+ below.
 	for _, l := range links {
 		if bridge.MatchString(l.Name) && !usual.MatchString(l.Name) && !slices.Contains(named, l.Name) {
 			rules = append(rules, from+" -o "+l.Name+" -j ACCEPT")
@@ -85,10 +87,12 @@ func (f Firewalls) openDocker(ctx context.Context) (changed bool, _ error) {
 			return changed, err
 		}
 		users, want := rulesOf(listing, dockerUser), f.dockerRules(listing, links)
+		// Nothing to do if Docker is absent, or if the jump and the rules are current.
 		if !strings.Contains(listing, "-N "+dockerUser+"\n") ||
 			slices.Contains(users, jump) && slices.EqualFunc(rulesOf(listing, f.label()), want, sameRule) {
 			continue
 		}
+		// Declaring the chain creates or flushes it.
 		script := []string{":" + f.label() + " - [0:0]"}
 		for _, rule := range want {
 			script = append(script, "-A "+f.label()+" "+rule)

@@ -37,6 +37,7 @@ func (f Firewalls) openFirewalld(ctx context.Context) (changed bool, _ error) {
 	files := f.firewalldFiles()
 	zones, _ := filepath.Glob(f.etc("firewalld", "zones", "*.xml"))
 	for _, path := range zones {
+		// files[0] is the server's own zone. An interface can belong to only one zone.
 		if text, _ := os.ReadFile(path); path != files[0].path && strings.Contains(string(text), `"`+f.uplinks()+`"`) {
 			return false, fmt.Errorf("the zone %s has the interfaces %s; remove them there", path, f.uplinks())
 		}
@@ -45,6 +46,7 @@ func (f Firewalls) openFirewalld(ctx context.Context) (changed bool, _ error) {
 	if err != nil {
 		return false, err
 	}
+	// If firewalld does not list the policy, it needs a reload even if the files are up to date.
 	changed = !slices.Contains(strings.Fields(policies), f.label()+"-in")
 	for _, w := range files {
 		if have, _ := os.ReadFile(w.path); string(have) != w.text {

@@ -86,12 +86,14 @@ func (k *Keeper) wait(ctx context.Context, again <-chan time.Time) {
 	for legacy := time.Tick(legacyInterval); ; {
 		select {
 		case <-k.changed:
+			// Debounce: each change restarts the quiet period and replaces a pending retry.
 			quiet, again = time.After(quietTime), nil
 			if limit == nil {
 				limit = time.After(maxWait)
 			}
 			continue
 		case <-legacy:
+			// This file lists the tables of legacy iptables, which sends no change events and must be polled.
 			if tables, _ := os.ReadFile("/proc/net/ip_tables_names"); len(tables) == 0 {
 				continue
 			}

@@ -30,10 +30,12 @@ func (f Firewalls) setUFW(ctx context.Context, want []string) (changed bool, _ e
 		return false, err
 	}
 	var commands, present []string
+	// Compare rules regardless of their action, so that an operator's deny rule counts as present.
 	asAllowed := strings.NewReplacer("deny ", "allow ", "reject ", "allow ", "limit ", "allow ")
 	for line := range strings.Lines(listing) {
 		rule, comment, _ := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "ufw "), " comment ")
 		present = append(present, asAllowed.Replace(rule))
+		// Delete only the server's own rules that are no longer wanted.
 		if comment != "'"+f.label()+"'" ||
 			slices.Contains(want, rule) {
 			continue

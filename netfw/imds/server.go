@@ -189,6 +189,7 @@ func (s *Server) token(w http.ResponseWriter, r *http.Request, inst *Instance) {
 		return
 	}
 	key := s.tokenKey(w, r, inst)
+	// tokenKey has already written the error response.
 	if key == nil {
 		return
 	}
@@ -202,11 +203,13 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, inst *Instance, ste
 	now, end, valid := time.Now(), time.Time{}, false
 	if given {
 		key := s.tokenKey(w, r, inst)
+		// tokenKey has already written the error response.
 		if key == nil {
 			return
 		}
 		end, valid = tokenEnd(key, inst.ID, token, now)
 	}
+	// An invalid token is rejected even if the instance allows IMDSv1.
 	if given && !valid || !given && inst.TokenRequired {
 		refuse(w, http.StatusUnauthorized)
 		return
@@ -249,6 +252,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, inst *Instance, ste
 		refuse(w, http.StatusNotFound)
 		return
 	}
+	// The top level of a version lists its directories without a trailing slash.
 	if path == "" {
 		for i := range names {
 			names[i] = strings.TrimSuffix(names[i], "/")

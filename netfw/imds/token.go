@@ -27,6 +27,7 @@ func InstanceKey(key []byte, instance string) []byte {
 
 // tokenKey returns the key for the tokens of an instance. If there is none, it writes the response and returns nil.
 func (s *Server) tokenKey(w http.ResponseWriter, r *http.Request, inst *Instance) []byte {
+	// inst.TokenKey is set only on hosts that lack the key from which instance keys are derived.
 	if inst.TokenKey == nil {
 		return InstanceKey(s.cfg.TokenKey, inst.ID)
 	}

@@ -123,6 +123,7 @@ func (i *Instance) metadata(id *Identity, withToken bool) tree {
 	}
 	if i.TagsEnabled {
 		for k, v := range i.Tags {
+			// EC2 does not allow the tag key _index in instance metadata.
 			if isPathSegment(k) && k != "_index" {
 				t.put(m+"tags/instance/"+k, v)
 			}
@@ -251,6 +252,7 @@ func (i *Instance) dynamic(t tree, id *Identity) {
 	const d = "dynamic/"
 	t.put(d+"fws/instance-monitoring", "disabled")
 	t[d+"instance-identity/document"] = func(context.Context) ([]byte, error) { return i.document() }
+	// i.Sign is set on hosts that lack the region's signing key. With neither, signatures are omitted.
 	sign := i.Sign
 	if sign == nil && id != nil {
 		sign = func(_ context.Context, asPKCS7 bool) (string, error) { return id.Sign(i, asPKCS7) }

@@ -52,12 +52,13 @@ func NewAnnouncer(ctx context.Context, mayHaveMoved MovedFunc) *Announcer {
 	return a
 }
 
-// Hold makes the Announcer reply for exactly the given addresses and keys of delegated prefixes, on the links with the
-// given indexes, and announces the new ones.
+// Hold makes the Announcer reply for exactly the given addresses and delegated prefixes (each represented by its
+// constraint.PrefixKey), on the links with the given indexes, and announces the new ones.
 func (a *Announcer) Hold(want map[netip.Addr]int) (failed error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.held, func(addr netip.Addr, index int) bool { return want[addr] != index })
+	// Link indexes start at 1, so 0 means that the address is absent.
 	maps.DeleteFunc(a.claimed, func(addr netip.Addr, _ time.Time) bool { return want[addr] == 0 })
 	var fresh []netip.Addr
 	for addr, index := range want {
@@ -114,10 +115,12 @@ func (a *Announcer) serve(s announceSocket, index int) {
 	for a.done.Err() == nil {
 		addr, reply := s.read(a.done)
 		a.mu.Lock()
+		// The address is not held itself, but may lie in a delegated prefix that is.
 		if a.held[addr] == 0 {
 			addr = constraint.PrefixKey(addr)
 		}
 		held, claimed := a.held[addr] == index, a.claimed[addr]
+		// A nil reply means that the message was another host's announcement.
 		if held && reply == nil {
 			a.claimed[addr] = time.Now()
 		}

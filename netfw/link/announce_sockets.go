@@ -37,6 +37,7 @@ func (s arpSocket) read(context.Context) (netip.Addr, func()) {
 	switch {
 	case err != nil, p.Operation != arp.OperationRequest, bytes.Equal(p.SenderHardwareAddr, s.HardwareAddr()):
 		return netip.Addr{}, nil
+	// A gratuitous ARP: another host announces the address.
 	case p.SenderIP == p.TargetIP:
 		return p.TargetIP, nil
 	}
@@ -59,6 +60,7 @@ func listenDiscovery(l *net.Interface) (announceSocket, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Accept only neighbour solicitations and advertisements. Byte 6 is the IPv6 next header field.
 	filter, err := bpf.Assemble([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: 6, Size: 1}, bpf.JumpIf{Val: unix.IPPROTO_ICMPV6, SkipFalse: 4},
 		bpf.LoadAbsolute{Off: ipv6.HeaderLen, Size: 1},
@@ -82,6 +84,7 @@ func (s discoverySocket) read(ctx context.Context) (netip.Addr, func()) {
 	p, ok := parsePacket(buf[:max(n, 0)])
 	sender, _ := from.(*unix.SockaddrLinklayer)
 	switch {
+	// Ignore invalid packets, duplicate address detection (which has no source address) and this host's own packets.
 	case !ok, sender == nil, p.Src.IsUnspecified(), bytes.Equal(sender.Addr[:6], s.link.HardwareAddr):
 		return netip.Addr{}, nil
 	case p.Is(ipv6.ICMPTypeNeighborAdvertisement):

@@ -39,6 +39,7 @@ func (n *Namespace) EnsureBalancer(own *Namespace, nics []ProxyInterface) (taps 
 	for _, c := range nics {
 		addrs = append(addrs, c.Addrs...)
 	}
+	// The last step brings up the loopback interface, which always has index 1.
 	err := errors.Join(own.EnsureName(), own.EnsureLocal(addrs), own.Do(func() error {
 		// Keeps the accept queue when a proxy takes over from another. Linux has it since 5.14.
 		_ = set([]Sysctl{{"ipv4/tcp_migrate_req", "1"}})
@@ -66,6 +67,7 @@ func (n *Namespace) EnsureBalancer(own *Namespace, nics []ProxyInterface) (taps 
 		taps, rules = append(taps, ends[1]), append(rules, added...)
 	}
 	have, err := own.Handle.RuleList(netlink.FAMILY_ALL)
+	// protocol marks the rules that this package added. Leave the others alone.
 	have = slices.DeleteFunc(have, func(r netlink.Rule) bool { return r.Protocol != protocol })
 	return taps, errors.Join(err, reconcile(have, rules,
 		func(r netlink.Rule) string { return fmt.Sprint(r.Src, r.Table) }, own.Handle.RuleDel, own.Handle.RuleAdd))
@@ -85,6 +87,7 @@ func (n *Namespace) routeBySource(l netlink.Link, c ProxyInterface) (rules []net
 			router = linkLocalPeer
 		}
 		route, rule := routeVia(index, netip.PrefixFrom(a, 0), router), netlink.NewRule()
+		// The link index doubles as the routing table number.
 		route.MTU, route.Table = c.PathMTU, index
 		rule.Src, rule.Table, rule.Priority, rule.Protocol = hostIPNet(a), index, firstBucket, protocol
 		rules, err = append(rules, *rule), errors.Join(err, n.Handle.RouteReplace(&route))

@@ -48,6 +48,7 @@ func (n *Namespace) Connections(want func(Connection) bool) (all []Connection, _
 		if open && replied && want(c) {
 			all = append(all, c)
 		}
+		// Returning true would make scan delete the entry.
 		return false
 	})
 	if err != nil {
@@ -130,6 +131,7 @@ func (c Connection) encode() ([]byte, error) {
 		ae.Nested(ctaNATSrc, encodeNAT(c.ReplyDst))
 	}
 	ae.Uint32(nl.CTA_TIMEOUT, c.Timeout)
+	// The conntrack mark holds the load balancer's IPv4 address.
 	if c.Balancer.Is4() {
 		ae.Uint32(nl.CTA_MARK, binary.NativeEndian.Uint32(c.Balancer.AsSlice()))
 	}
@@ -161,6 +163,7 @@ func encodeTuple(protocol uint8, src, dst netip.AddrPort) func(*netlink.Attribut
 				source = nl.CTA_IP_V6_SRC
 			}
 			ae.Bytes(source, src.Addr().AsSlice())
+			// In both families, the destination's attribute type follows the source's.
 			ae.Bytes(source+1, dst.Addr().AsSlice())
 			return nil
 		})
@@ -214,6 +217,7 @@ func (t *FlowTable) IgnoreWindow(src, dst netip.AddrPort) error {
 		})
 		return nil
 	})
+	// Without the Create flag, ctNew updates an existing entry.
 	_, err := t.request(ctNew, netlink.Acknowledge, src, dst, ae)
 	return err
 }
@@ -239,6 +243,7 @@ func (t *FlowTable) request(
 	case len(got) != 1 || len(got[0].Data) < 4:
 		return nil, unix.EBADMSG
 	case got[0].Header.Type != unix.NLMSG_ERROR:
+		// Skip the 4-byte nfgenmsg header.
 		return got[0].Data[4:], nil
 	case errors.Is(errorIn(got[0]), unix.ENOENT):
 		return nil, ErrNotEstablished

@@ -44,6 +44,7 @@ func (s *TapSocket) Connect(ctx context.Context, to netip.AddrPort) (net.Conn, e
 	if err != nil {
 		return nil, err
 	}
+	// net.FileConn needs an os.File, which must own its descriptor.
 	var copied int
 	var copyErr error
 	err = raw.Control(func(fd uintptr) { copied, copyErr = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) })

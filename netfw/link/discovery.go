@@ -41,6 +41,8 @@ func (p Packet) marshal() []byte {
 	size := len(p.Payload)
 	b := slices.Concat([]byte{ipv6.Version << 4, 0, 0, 0, byte(size >> 8), byte(size), p.Protocol, onLinkHops},
 		p.Src.AsSlice(), p.Dst.AsSlice(), p.Payload)
+	// Compute the Internet checksum over the pseudo-header and payload. at is the checksum's offset in the ICMPv6 or
+	// UDP header.
 	sum, at := size+int(p.Protocol), 2
 	for k, c := range b[8:] {
 		sum += int(c) << (8 * (1 - k%2))
@@ -75,6 +77,7 @@ func (p Packet) Data() []byte {
 
 // Reply returns the router's reply to a UDP packet.
 func (p Packet) Reply(data []byte) Packet {
+	// Swap the source and destination ports. marshal fills in the checksum.
 	header := binary.BigEndian.AppendUint16(slices.Concat(p.Payload[2:4], p.Payload[:2]),
 		uint16(transportHeader+len(data)))
 	return Packet{constraint.LinkLocalRouter(), p.Src, unix.IPPROTO_UDP, slices.Concat(header, []byte{0, 0}, data)}

@@ -120,6 +120,7 @@ func (t *FlowTable) scan(request netlink.Message, end func(attrs []byte) bool) e
 			return err
 		}
 		var ended []netlink.Message
+		// A flow's message is a 4-byte nfgenmsg header, starting with the address family, followed by attributes.
 		for _, m := range part {
 			if done = m.Header.Type == unix.NLMSG_DONE || m.Header.Type == unix.NLMSG_ERROR; done {
 				err = errorIn(m)
@@ -308,6 +309,7 @@ func parseFlow(attrs []byte) (f Flow) {
 			f.Timeout = number(value)
 		case kind == nl.CTA_PROTOINFO:
 			f.Closed = number(value, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE) > nl.TCP_CONNTRACK_ESTABLISHED
+		// The conntrack mark holds the load balancer's IPv4 address.
 		case kind == nl.CTA_MARK && len(value) == 4 && binary.BigEndian.Uint32(value) != 0:
 			var mark [4]byte
 			binary.NativeEndian.PutUint32(mark[:], binary.BigEndian.Uint32(value))
@@ -324,6 +326,7 @@ func parseFlow(attrs []byte) (f Flow) {
 func nameOfFlow(attrs []byte) (name []byte) {
 	for kind, a := range attributes(attrs) {
 		if slices.Contains([]uint16{ctaOrig, ctaID, ctaZone}, kind) {
+			// Netlink attributes are padded to a multiple of 4 bytes.
 			name = append(append(name, a...), make([]byte, -len(a)&3)...)
 		}
 	}
@@ -338,6 +341,7 @@ func endpoints(tuple []byte) (src, dst netip.Addr) {
 		}
 		for kind, a := range attributes(part[unix.NLA_HDRLEN:]) {
 			addr, _ := netip.AddrFromSlice(a[unix.NLA_HDRLEN:])
+			// The source attributes, CTA_IP_V4_SRC and CTA_IP_V6_SRC, have the odd numbers.
 			if kind%2 == filterSrc {
 				src = addr
 			} else {

@@ -125,6 +125,7 @@ func ReturnForwarding() error {
 // EnsureUnreachable reconciles the host's unreachable routes with the given metric to match blocks. It returns the
 // blocks whose routes it had to add.
 func EnsureUnreachable(blocks []netip.Prefix, metric int) (added []netip.Prefix, err error) {
+	// protocol is the route protocol number that marks this package's routes.
 	have, err := netlink.RouteListFiltered(netlink.FAMILY_ALL,
 		&netlink.Route{Protocol: protocol, Type: unix.RTN_UNREACHABLE},
 		netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TYPE)

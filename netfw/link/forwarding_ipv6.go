@@ -55,6 +55,8 @@ func setIPv6Forwarding(value string) error {
 	if err != nil {
 		return err
 	}
+	// protect raises accept_ra to 2 before the switch changes, restore resets the values that the kernel overwrites,
+	// and unprotect lowers accept_ra again.
 	var protect, restore, unprotect []Sysctl
 	for _, c := range nics {
 		if c.Name() == "all" {

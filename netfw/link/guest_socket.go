@@ -46,6 +46,7 @@ func (s *GuestSocket) Close() error { return errors.Join(s.in.Close(), s.out.Clo
 
 func sendPacket(c *socket.Conn, index int, to net.HardwareAddr, p Packet) {
 	if p.Dst.IsMulticast() {
+		// An IPv6 multicast MAC is 33:33 and the last four bytes of the address (RFC 2464).
 		to = append(net.HardwareAddr{0x33, 0x33}, p.Dst.AsSlice()[12:]...)
 	}
 	at := &unix.SockaddrLinklayer{Protocol: networkOrder(unix.ETH_P_IPV6), Ifindex: index, Halen: uint8(len(to))}

@@ -54,6 +54,7 @@ func PathTo(link string, a netip.Addr) []Object {
 
 // UplinkObjects returns the kernel objects that EnsureUplink creates in the process's namespace and in the other one.
 func UplinkObjects(outer, inner string) (outside, inside []Object) {
+	// innerEnd and hostEnd are placeholder next hops for the two ends. fromIPNet(nil) is 0.0.0.0/0.
 	return []Object{{Kind: KindLink, Link: outer}, {KindNeighbour, outer, single(innerEnd)}},
 		[]Object{
 			{Kind: KindLink, Link: inner}, {KindNeighbour, inner, single(hostEnd)}, {KindRoute, inner, fromIPNet(nil)},
@@ -111,6 +112,7 @@ func TakeInventory(n *Namespace) (Inventory, error) {
 		}
 	}
 	for _, r := range rules {
+		// EnsureTunnel's rule uses this package's route protocol number as its priority.
 		if r.Priority == protocol {
 			inv.objects[Object{Kind: KindRule}] = true
 		}

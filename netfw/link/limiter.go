@@ -81,6 +81,7 @@ func (n *Namespace) limit(tap netlink.Link, l Limiter, bytesPerSecond uint64) er
 	if current {
 		return nil
 	}
+	// Recreating the clsact qdisc discards any old filters.
 	err := errors.Join(n.Unlimit(tap), n.Handle.QdiscAdd(hooksOf(tap)))
 	for k := 0; err == nil && k < len(filters); k++ {
 		err = n.Handle.FilterAdd(filters[k])
@@ -130,6 +131,7 @@ func (n *Namespace) Limiters() (map[Limiter]bool, error) {
 	all := map[Limiter]bool{}
 	for _, l := range links {
 		if name := l.Attrs().Name; strings.HasPrefix(name, sentPrefix) || strings.HasPrefix(name, receivedPrefix) {
+			// Both prefixes have the same length.
 			all[Limiter(name[len(sentPrefix):])] = true
 		}
 	}

@@ -146,6 +146,7 @@ func shareDir() error {
 		return fmt.Errorf("lock %s: %w", Dir, err)
 	}
 	share := func() error { return unix.Mount("", Dir, "none", unix.MS_SHARED|unix.MS_REC, "") }
+	// EINVAL means that Dir is not a mount point yet.
 	if err = share(); !errors.Is(err, unix.EINVAL) {
 		return wrapMount(err)
 	}
@@ -171,6 +172,7 @@ func hidden() (map[string]bool, error) {
 	}
 	names := map[string]bool{}
 	for line := range strings.Lines(string(mounts)) {
+		// f[4] is the mount point.
 		if f := strings.Fields(line); len(f) > 4 && filepath.Dir(f[4]) == Dir && !isNamespace(filepath.Base(f[4])) {
 			names[filepath.Base(f[4])] = true
 		}

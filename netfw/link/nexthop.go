@@ -66,6 +66,7 @@ type ruleKey struct{ family, priority, table int }
 func (k ruleKey) rule() *netlink.Rule {
 	r := netlink.NewRule()
 	r.Family, r.Priority, r.Table, r.Protocol = k.family, k.priority, k.table, protocol
+	// Each bucket has two priorities: one for the rule that skips it, and the next for the rules of its marks.
 	switch bucket := (k.priority - firstBucket) / 2; {
 	case k.table != 0:
 		r.Mark = uint32(k.table)
@@ -130,6 +131,7 @@ func rulesOf(hops map[uint32]NextHop, ipv6 bool) map[ruleKey]bool {
 		for mark := range hops {
 			all[ruleKey{family, firstBucket + 2*int(mark%buckets) + 1, int(mark)}] = true
 		}
+		// The extra positions before and after the buckets hold the main table rule and the drop rule.
 		for bucket := -1; bucket <= buckets && len(hops) > 0; bucket++ {
 			all[ruleKey{family, firstBucket + 2*bucket, 0}] = true
 		}
@@ -187,6 +189,7 @@ func entriesOf(hops map[uint32]NextHop) (routes []netlink.Route, entries []netli
 		entry := netlink.Neigh{LinkIndex: h.Link, State: netlink.NUD_PERMANENT, HardwareAddr: mac[:]}
 		for _, family := range families(h.IPv6) {
 			via := h.Addr
+			// A next hop on another host is reached through a placeholder address with a static neighbour entry.
 			if h.Host.IsValid() {
 				via = markAddr(mark, family)
 				entry.Family, entry.IP = family, ip(via)
@@ -208,6 +211,7 @@ func entriesOf(hops map[uint32]NextHop) (routes []netlink.Route, entries []netli
 
 func (x *NextHops) defaultRoutes() ([]netlink.Route, error) {
 	all, err := x.handle.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Protocol: protocol},
+		// Filtering by table without naming one lists all tables.
 		netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
 	return slices.DeleteFunc(all, func(r netlink.Route) bool {
 		return uint32(r.Table) < MarkBase || fromIPNet(r.Dst).Bits() > 0

@@ -143,6 +143,7 @@ func (o *Overlay) read() error {
 		return err
 	}
 	for _, e := range entries {
+		// Entries with a next hop's MAC are managed by NextHops.
 		if host := fromIP(e.IP); host.Is4() && !isNextHopMAC(e.HardwareAddr) {
 			o.hosts[host] = true
 		}
@@ -152,6 +153,7 @@ func (o *Overlay) read() error {
 	}
 	for _, e := range entries {
 		if e.State&netlink.NUD_PERMANENT != 0 && len(e.HardwareAddr) == 6 && !isNextHopMAC(e.HardwareAddr) {
+			// The MAC ends with the host's IPv4 address; see HostMAC.
 			o.neighbours[fromIP(e.IP)] = netip.AddrFrom4([4]byte(e.HardwareAddr[2:]))
 		}
 	}
@@ -176,6 +178,8 @@ func (o *Overlay) Route(want map[netip.Addr]netip.Addr) error { return o.RouteWi
 // RouteWithRelays is like Route, and sends the packets for the other addresses of each block to the host in relays.
 func (o *Overlay) RouteWithRelays(want map[netip.Addr]netip.Addr, relays map[netip.Prefix]netip.Addr) error {
 	used := make(map[netip.Addr]bool, len(o.hosts))
+	// ofPrefixes holds the gateway addresses of delegated prefixes and relayed blocks, whose neighbour entries must
+	// stay.
 	ofPrefixes := map[netip.Addr]bool{}
 	var failed error // a route that cannot be added must not keep others from being added or removed
 	for a, host := range want {
@@ -202,6 +206,7 @@ func (o *Overlay) RouteWithRelays(want map[netip.Addr]netip.Addr, relays map[net
 }
 
 func (o *Overlay) addNeighbour(via, host netip.Addr) error {
+	// A peering on the same host uses a veth pair, which needs no VXLAN forwarding entry.
 	if !o.hosts[host] && host != ThisHost() {
 		if err := o.handle.NeighSet(o.forwarding(host)); err != nil {
 			return err

@@ -50,6 +50,7 @@ func OpenPacketLog(group uint8) (*PacketLog, error) {
 func (l *PacketLog) serve(handle func(index int, packet []byte)) error {
 	for {
 		messages, err := l.conn.Receive()
+		// ENOBUFS only means that the socket's buffer overflowed and packets were lost.
 		if err != nil && !errors.Is(err, unix.ENOBUFS) {
 			return err
 		}

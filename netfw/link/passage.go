@@ -50,8 +50,10 @@ func ProbeForwarding(ctx context.Context, uplinks, others string, ipv6 bool) (bl
 	ipv6 = ipv6 && forwards != "" && forwards != "0"
 	var random [3]byte // keeps the probes of several processes apart
 	_, _ = rand.Read(random[:])
+	// ends[0] plays the guests behind an uplink, and ends[1] the outside.
 	var ends [2]probeEnd
 	for k, prefix := range []string{uplinks, others} {
+		// The addresses of the two ends differ only in the lowest bit of last.
 		e, last := &ends[k], random[1]&^1|byte(k)
 		// These addresses are reserved for benchmarks.
 		e.addrs = []netip.Addr{netip.AddrFrom4([4]byte{198, 19, random[0], last})}
@@ -148,8 +150,10 @@ func datagram(src, dst netip.Addr, payload []byte) []byte {
 	const hops = 2 // TTL that allows only one forwarding step
 	size := byte(8 + len(payload))
 	addrs := slices.Concat(src.AsSlice(), dst.AsSlice())
+	// The UDP header: source port 49152, destination port 9, length and checksum.
 	udp := append([]byte{0xc0, 0, 0, 9, 0, size, 0, 0}, payload...)
 	sum := internetChecksum(slices.Concat(addrs, []byte{0, unix.IPPROTO_UDP, 0, size}, udp))
+	// In UDP, a checksum of 0 means none, so 0 is sent as 0xffff.
 	binary.BigEndian.PutUint16(udp[6:], cmp.Or(sum, 0xffff))
 	if src.Is6() {
 		return slices.Concat([]byte{0x60, 0, 0, 0, 0, size, unix.IPPROTO_UDP, hops}, addrs, udp)

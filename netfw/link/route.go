@@ -103,6 +103,7 @@ func routeKey(r netlink.Route) string {
 			dst = r.Dst.String()
 		}
 	}
+	// Desired routes leave Type unset, which the kernel reports as RTN_UNICAST.
 	return fmt.Sprintf("%s via %s src %s type %d", dst, r.Gw, r.Src, max(r.Type, unix.RTN_UNICAST))
 }
 

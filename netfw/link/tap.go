@@ -64,6 +64,7 @@ func RemoveTap(n *Namespace, name, retired string) error {
 	if err != nil || l == nil {
 		return err
 	}
+	// The kernel reports queues only for a multiqueue tap that is open.
 	if tap, ok := l.(*netlink.Tuntap); !ok || tap.Queues+tap.DisabledQueues == 0 {
 		return DeleteLink(n, name)
 	}
@@ -222,6 +223,7 @@ func (n *Namespace) EnsureTap(l netlink.Link, guest net.HardwareAddr, hosts []Ho
 	if err := n.Do(func() error { return set([]Sysctl{{"ipv4/neigh/" + name + "/proxy_delay", "0"}}) }); err != nil {
 		return err
 	}
+	// ensure adds the router's link-local address if the guest has IPv6, and removes it otherwise.
 	ensure, neighbours := n.dropAddr, make([]Host, len(hosts))
 	for k, h := range hosts {
 		neighbours[k].Addr = neighbourOf(h.Addr)
@@ -279,6 +281,7 @@ func (n *Namespace) ensureNeighbors(l netlink.Link, guest net.HardwareAddr, host
 			return err
 		}
 	}
+	// right has a key for each wanted address, and is true if its entry already has the guest's MAC.
 	right := map[netip.Addr]bool{}
 	for _, h := range hosts {
 		right[h.Addr] = false

@@ -57,6 +57,7 @@ func ReadTopology() (*Topology, error) {
 				t.Routers = append(t.Routers, fromIP(hop.Gw))
 			}
 			switch dst := fromIPNet(r.Dst); {
+			// Ignore routes over uplinks and over links that are not Ethernet.
 			case nics[hop.LinkIndex] == "":
 			case dst.Bits() == 0 && r.Family == netlink.FAMILY_V4:
 				t.Default4 = hop.LinkIndex

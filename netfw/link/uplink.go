@@ -104,6 +104,7 @@ func (n *Namespace) EnsureUplink(outer, inner, alias string, mtu int, ipv6 bool)
 			return fmt.Errorf("neighbour of %s: %w", end.l.Attrs().Name, err)
 		}
 	}
+	// fromIPNet(nil) is 0.0.0.0/0.
 	routes := []netlink.Route{routeVia(in.Attrs().Index, fromIPNet(nil), hostEnd)}
 	if ipv6 {
 		routes = append(routes, routeVia(in.Attrs().Index, netip.PrefixFrom(linkLocalPeer, 0), linkLocalPeer))
@@ -151,6 +152,7 @@ func Public() (map[netip.Addr]string, error) {
 	out := map[netip.Addr]string{}
 	names := map[int]string{}
 	for _, r := range routes {
+		// Routes with relayMetric send a whole block to a relay host, and do not stand for one address.
 		if r.Dst == nil || r.Type != unix.RTN_UNICAST || r.Priority == relayMetric {
 			continue
 		}

@@ -92,6 +92,7 @@ func (n *Namespace) EnsureNATGateway(own *Namespace, g NATGateway) (netlink.Link
 	if err != nil {
 		return nil, err
 	}
+	// The default route. hostEnd is a placeholder address that a static neighbour entry maps to the router's MAC.
 	route := routeVia(ends[0].Attrs().Index, fromIPNet(nil), hostEnd)
 	route.MTU, route.Src = g.PathMTU, ip(g.Addrs[0])
 	return ends[1], errors.Join(own.ensureNeighbors(ends[0], RouterMAC[:], []Host{{Addr: hostEnd}}),
@@ -100,6 +101,7 @@ func (n *Namespace) EnsureNATGateway(own *Namespace, g NATGateway) (netlink.Link
 
 // NATGatewayObjects returns the kernel objects that EnsureNATGateway creates in the gateway's own namespace.
 func NATGatewayObjects(name string) []Object {
+	// They equal those at the inner end of an uplink: the link, a neighbour entry and a default route.
 	_, inside := UplinkObjects("", name)
 	return inside
 }

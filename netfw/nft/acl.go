@@ -41,6 +41,7 @@ func compileEntries(entries []ACLEntry, ingress bool, reject string) (rules []ru
 		if e.Allow {
 			text, verdict = "allow", one(returnVerdict())
 		}
+		// A service is the protocol and ports of a rule. One rule yields exactly one.
 		s := services([]Rule{e.Rule})[0]
 		r := rule{text: fmt.Sprintf("%s %s, peer %s", text, s.text, e.CIDR), exprs: within(e.CIDR, ingress)}
 		r.service(s, verdict...)

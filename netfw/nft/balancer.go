@@ -70,6 +70,7 @@ func ctMarkIn(set string) match {
 	return match{loadCtMark(), &expr.Lookup{SourceRegister: reg, SetName: set}}
 }
 
+// balanced matches connections through a load balancer, which have a nonzero conntrack mark.
 func balanced() match { return match{loadCtMark(), differs(native32(0))} }
 
 func reply() match { return match{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: reg}, equal([]byte{1})} }
@@ -146,6 +147,7 @@ func (t *Table) balancerChanges(p *plan, want map[string]Balancer) {
 }
 
 func compileBalancer(id string, b Balancer) (u desiredObjects) {
+	// The zero Balancer is the fallback after the kernel refuses a change. It gets no rules.
 	if !b.Addr.Is4() {
 		return u
 	}
@@ -157,6 +159,7 @@ func compileBalancer(id string, b Balancer) (u desiredObjects) {
 		u.chains = append(u.chains, regular(balancerChain(set, id), rules...))
 	}
 	direct, toTarget := accepts("direct", setMark(Direct)), verdict("to the target", goTo("to_target"))
+	// The load balancer is on another host: only deliver to local targets and send their replies back.
 	if b.Return != 0 {
 		put(lbRemote, b.Addr, "")
 		add(lbNextHop, accepts(fmt.Sprintf("replies by %#x", b.Return), reply(), setMark(b.Return)), direct)
@@ -183,6 +186,8 @@ func compileBalancer(id string, b Balancer) (u desiredObjects) {
 	add(lbChoose, choose...)
 	add(lbNextHop, slices.Concat([]rule{verdict("replies by r_"+b.Subnet, jump("r_"+b.Subnet), reply()),
 		accepts("other replies", reply(), setMark(Direct))}, b.hopRules(), []rule{direct})...)
+	// Chains named i_ID and o_ID hold the ingress and egress rules of a subnet or security group. A group's egress
+	// chain allows a packet by clearing its mark.
 	forward := []rule{
 		{text: "count in @" + lbPackets, exprs: ctMarkIn(lbPackets)},
 		verdict("replies into "+b.Subnet, jump("i_"+b.Subnet), reply()),
@@ -269,6 +274,7 @@ func (l Listener) compile() (rules []rule) {
 		rules = append(rules,
 			rule{text: fmt.Sprintf("one of %d, %s", n, text), exprs: append(source, number, storeMark())})
 	}
+	// The mark now holds a number below n. The first target whose cumulative weight exceeds it gets the connection.
 	for k, to := range l.Targets {
 		rules = append(rules, rule{text: fmt.Sprintf("below %d to %s", ends[k], to), exprs: match{
 			loadMeta(expr.MetaKeyMARK),

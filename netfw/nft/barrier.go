@@ -22,12 +22,14 @@ func (b *Barrier) compile(refuse expr.Any) []chain {
 		return []chain{regular(barrier)}
 	}
 	const atMachine, closed = "barrier_service", "barrier_closed"
+	// first holds the exceptions, and last the rules that block.
 	var first, last []rule
 	for _, p := range b.Open {
 		first = append(first, verdict("opened: "+p.String(), returnVerdict(), within(p, false)))
 	}
 	machines := slices.Concat(b.Nodes, b.Hosts)
 	for _, s := range b.Services {
+		// A service on a wildcard address or on any cluster machine is reachable on all machines.
 		if !s.Addr.IsValid() || s.Addr.IsUnspecified() || slices.Contains(machines, s.Addr) {
 			s.Addr = netip.Addr{}
 			first = append(first, verdict("perhaps the service "+s.String(), goTo(atMachine), s.match()))
@@ -80,6 +82,7 @@ func (t *Table) barrierChanges(p *plan, b *Barrier) {
 func (t *Table) SetBarrier(b *Barrier) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	// kernel caches the table's content, and is nil while that is unknown.
 	if _, applied := t.mu.units[barrier]; !applied || t.mu.kernel == nil {
 		return nil
 	}

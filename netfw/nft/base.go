@@ -110,6 +110,7 @@ func guardChains(f Firewall) []chain {
 	guard = append(guard, accepts("uplink", iif(Uplink)),
 		accepts("DHCP", within(netip.MustParsePrefix("0.0.0.0/32"), true), toPort(UDP, 67), fromPort(68), validMAC),
 		verdict("any source", route, fromMAC(anySource)), verdict("all else", jump(forged)))
+	// Hook 0 is ARP input. Offsets 8 and 14 are the sender's MAC and IPv4 address in the ARP packet.
 	guardARP := filter("guard", nftables.ChainHookRef(0), 0, nftables.ChainPolicyDrop,
 		accepts("bound", match{loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6),
 			loadTo(regAddr, expr.PayloadBaseNetworkHeader, 8, 6),

@@ -49,6 +49,7 @@ func (t *Table) batch(changes []change) *batch {
 		if old, ok := t.mu.units[c.key]; ok {
 			old.each(func(th kernelObject) { delta[th]-- })
 		}
+		// The change deletes its unit.
 		if c.next == nil {
 			continue
 		}
@@ -61,6 +62,7 @@ func (t *Table) batch(changes []change) *batch {
 			if !ok {
 				b.newChains = append(b.newChains, ch)
 			}
+			// Rules are compared by their texts, which the kernel stores as comments.
 			if !ok || !slices.Equal(have, texts(ch.rules)) {
 				b.fill = append(b.fill, ch)
 			}
@@ -102,6 +104,7 @@ func (b *batch) element(k *kernelState, th kernelObject, vals map[kernelObject]s
 		}
 		to[th.object][th.key] = v
 	}
+	// If the whole set is being deleted, its elements go with it.
 	if has && setWanted && (!wanted || given && val != have) {
 		put(b.delElements, have)
 	}
@@ -131,6 +134,7 @@ func (b *batch) send(t *Table) error {
 	tables := map[nftables.TableFamily]*nftables.Table{}
 	for _, fam := range []nftables.TableFamily{inet, arp} {
 		tables[fam] = (&nftables.Table{Family: fam, Name: t.name})
+		// If claim has taken ownership of the tables, it has also created them.
 		if !t.mu.claimed {
 			conn.AddTable(tables[fam])
 		}
@@ -191,6 +195,7 @@ func (b *batch) send(t *Table) error {
 			return fmt.Errorf("set %s: %w", o.name, err)
 		}
 	}
+	// Flush first, because these chains' rules may refer to the sets and chains being deleted.
 	for _, o := range b.delChains {
 		conn.FlushChain(ref(o))
 	}
@@ -264,6 +269,7 @@ func shape(o object) *nftables.Set {
 		s.KeyType = nftables.TypeIFName
 	case flowSets:
 		s.KeyType, s.Dynamic, s.Size = nftables.TypeIFName, true, MaxFlows
+		// flows4_* and flows6_* are keyed by flow, and flows_skipped_* only by interface.
 		if version := o.name[len(flowSets)]; version != '_' {
 			addr := addrType(version == '4')
 			s.KeyType = concat(nftables.TypeIFName, addr, addr, nftables.TypeMark, nftables.TypeMark)
@@ -302,6 +308,7 @@ func shape(o object) *nftables.Set {
 	case public, sourceNAT:
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeIPAddr, nftables.TypeIPAddr
 	default:
+		// The rest are address sets. m6_* hold the IPv6 members of a security group.
 		s.KeyType = addrType(!strings.HasPrefix(o.name, "m6_"))
 	}
 	if s.KeyType.Name == nftables.TypeIFName.Name {

@@ -178,6 +178,7 @@ func compileTap(t Tap, n numbers) desiredObjects {
 	put := func(fam nftables.TableFamily, set, key, val string) {
 		u.elements = append(u.elements, element{object{fam, set}, key, val})
 	}
+	// Chains are named by ID: o_ for egress rules, i_ for ingress rules and r_ for routes.
 	for k, g := range t.Groups {
 		key := n.of(g)
 		put(inet, slotMap(groupsOf, k), name, key)
@@ -211,6 +212,7 @@ func compileTap(t Tap, n numbers) desiredObjects {
 		ip := string(a.IP.AsSlice())
 		if a.IP.Is4() {
 			put(inet, bound, name+mac+ip, "")
+			// The MAC is checked twice: in the Ethernet header and as the ARP sender.
 			put(arp, bound, name+mac+mac+ip, "")
 		} else {
 			put(inet, bound6, name+mac+ip, "")

@@ -40,6 +40,7 @@ func (e *Events) Wait(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// Drain the queued events, so that a burst causes few wakeups.
 	return raw.Control(func(fd uintptr) {
 		for range 1 << 12 { // the socket does not block
 			if _, err := unix.Read(int(fd), discard[:]); err != nil {

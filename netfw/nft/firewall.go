@@ -144,6 +144,7 @@ func (t *Tap) validate() error {
 	switch {
 	case !validName(t.Name) || len(t.Name) > 15 || t.Name == Uplink || t.Name == Overlay:
 		return fmt.Errorf("%w: tap name %q", ErrInvalid, t.Name)
+	// The lowest bit of the first byte marks a multicast MAC.
 	case len(t.MAC) != 6 || t.MAC[0]&1 != 0:
 		return fmt.Errorf("%w: tap %s has MAC %q", ErrInvalid, t.Name, t.MAC)
 	case len(t.Addrs) == 0:

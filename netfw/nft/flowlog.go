@@ -49,6 +49,7 @@ func generationSets(generation string) []object {
 // generation is empty.
 func (t *Table) flowLogChange(generation string) change {
 	u := desiredObjects{sets: []object{{inet, logged}}}
+	// The order makes each index equal to the chain's flowIngress and flowRejected bits.
 	for kind, name := range []string{acceptOut, acceptIn, rejectOut, rejectIn} {
 		c, key := regular(name), expr.MetaKeyIIFNAME
 		if kind&flowIngress != 0 {
@@ -76,6 +77,7 @@ func (t *Table) flowLogChange(generation string) change {
 func (t *Table) flowLogChanges(p *plan, taps []Tap) {
 	t.mu.logs = slices.ContainsFunc(taps, func(tap Tap) bool { return tap.FlowLog })
 	generation := ""
+	// If the kernel is already counting, keep its generation, with which the first rule's text ends.
 	if texts := t.mu.kernel.chains[object{inet, "count_" + acceptOut}]; len(texts) > 0 || t.mu.logs {
 		generation = "a"
 		if len(texts) > 0 && strings.HasSuffix(texts[0], "_b") {
@@ -94,9 +96,12 @@ func countRules(key expr.MetaKey, kind byte, generation string) (rules []rule) {
 	add := func(set object) expr.Any {
 		return &expr.Dynset{SrcRegKey: reg, SetName: set.name, Exprs: []expr.Any{&expr.Counter{}}}
 	}
+	// IPv4, then IPv6. source and ports are numbers of 4-byte registers; offset locates the source address in the IP
+	// header.
 	for k, size := range []uint32{4, 16} {
 		source, offset := uint32(unix.NFT_REG32_04), uint32(12-4*k)
 		ports := source + size/2
+		// 0 stands for all other protocols.
 		for _, p := range []byte{TCP, UDP, 0} {
 			m, first, mask := family(k == 0), loadMeta(expr.MetaKeyL4PROTO), byte(0xff)
 			loadPorts := expr.Any(&expr.Meta{Key: expr.MetaKeyMARK, Register: ports}) // any constant will do
@@ -104,6 +109,7 @@ func countRules(key expr.MetaKey, kind byte, generation string) (rules []rule) {
 				m, loadPorts = join(m, protocol(int(p))), loadTo(ports, expr.PayloadBaseTransportHeader, 0, 4)
 			}
 			if p == TCP {
+				// Byte 13 holds the TCP flags. Keep FIN, SYN, RST and ACK.
 				first, mask = load(expr.PayloadBaseTransportHeader, 13, 1), 0x17
 			}
 			rules = append(rules, verdict(fmt.Sprintf("protocol %d in @%s", p, sets[k].name), returnVerdict(), m, match{
@@ -133,6 +139,7 @@ func parseFlow(key []byte) (f Flow, flags uint8) {
 	f.Src, f.Dst = netip.AddrPortFrom(src, from), netip.AddrPortFrom(dst, to)
 	const syn, ack = 0x02, 0x10
 	if tail[5] == TCP {
+		// VPC flow logs report ACK only as part of SYN-ACK.
 		if flags = tail[4]; flags&syn == 0 {
 			flags &^= ack
 		}
@@ -159,6 +166,7 @@ func (t *Table) Flows() (flows []Flow, skipped []string, _ error) {
 	}
 	index := map[Flow]int{}
 	for _, e := range taken {
+		// A key that is only an interface name comes from the set of skipped taps.
 		if len(e.Key) <= unix.IFNAMSIZ || e.Counter == nil {
 			skipped = append(skipped, string(trimZero(e.Key)))
 			continue
@@ -195,6 +203,7 @@ func (t *Table) take(sets []object) (all []nftables.SetElement, _ error) {
 		}
 	}
 	if len(all) > 0 {
+		// Count the flush as our own transaction, so that Verify does not suspect another program.
 		t.mu.generation++
 	}
 	return all, conn.Flush()

@@ -40,6 +40,7 @@ func overLimit(key expr.MetaKey) rule {
 	if key == expr.MetaKeyOIFNAME {
 		text = "a new connection to @" + full
 	}
+	// A connection is unconfirmed until its first packet has passed all hooks.
 	return drops(text, status(statusConfirmed, false), match{
 		loadMeta(key), &expr.Lookup{SourceRegister: reg, SetName: full},
 	})

@@ -181,7 +181,8 @@ func compileRules(rules []Rule, ingress bool) []rule {
 			byPeer[r.CIDR.Masked()] = append(byPeer[r.CIDR.Masked()], r)
 		}
 	}
-	direction, allow := " to ", append(setMark(0), returnVerdict()) // see bySender
+	// An egress rule allows a packet by clearing its mark, because accept would skip the receiver's groups.
+	direction, allow := " to ", append(setMark(0), returnVerdict())
 	if ingress {
 		direction, allow = " from ", one(accept())
 	}

@@ -17,6 +17,7 @@ import (
 func (t *Table) ApplyNAT(addrs []netip.Addr) error {
 	var translate []rule
 	for k, a := range addrs {
+		// Each rule takes one in left of the connections that reach it, so all addresses get an equal share.
 		left := len(addrs) - k
 		// Without fully random ports, the kernel finds no free port long before all are taken.
 		translate = append(translate, rule{text: fmt.Sprintf("1 of %d as %s", left, a), exprs: append(ipv4(),

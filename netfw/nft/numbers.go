@@ -30,6 +30,7 @@ func (n numbers) of(id string) string {
 	_, _ = h.Write([]byte(id))
 	for sum := h.Sum32(); ; sum++ {
 		number := string(binary.NativeEndian.AppendUint32(nil, sum))
+		// 0 is reserved: as a packet mark, it means that a group has allowed the packet.
 		if _, taken := n.ids[number]; !taken && sum != 0 {
 			n.set(id, number)
 			return number

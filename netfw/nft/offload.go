@@ -194,6 +194,7 @@ func (t *Table) Offload(c NATConnection, prepare func() error) (bool, error) {
 	defer t.mu.Unlock()
 	guest, gateway := t.mu.taps[c.GuestTap], t.mu.taps[c.GatewayTap]
 	k := slices.Index(t.mu.gateways, gatewayAddr{c.GatewayTap, Translation{c.Gateway.Addr(), c.Public.Addr()}})
+	// Offload only if the cached rules are known to be in effect: they are loaded and the last change succeeded.
 	if t.mu.kernel == nil || !t.mu.clean || guest == nil || gateway == nil || k < 0 ||
 		!t.mu.policy.mayOffload(c, &guest.spec, &gateway.spec) {
 		return false, nil
@@ -238,6 +239,7 @@ func (t *Table) Offload(c NATConnection, prepare func() error) (bool, error) {
 // make on each packet, and refuses taps with flow logs.
 func (p *Policy) mayOffload(c NATConnection, guest, gateway *Tap) bool {
 	inner, outer := p.Subnets[guest.Subnet], p.Subnets[gateway.Subnet]
+	// The checks follow a round trip: guest to gateway, gateway to remote, remote to gateway, gateway to guest.
 	return !guest.FlowLog && !gateway.FlowLog && gateway.AnySource && inner.CIDR.IsValid() && outer.CIDR.IsValid() &&
 		slices.ContainsFunc(guest.Addrs, func(a Translation) bool { return a.IP == c.Guest.Addr() }) &&
 		p.sends(inner, c.Remote, c.Mark) &&
@@ -284,6 +286,7 @@ func (t *Table) endOffloads() (err error) {
 			return errors.Join(errors.New("offloaded connections remain until they expire"), err)
 		}
 		var found []nftables.SetElement
+		// take reads the sets and flushes them.
 		if found, err = t.take(sets); err != nil {
 			t.closeConn()
 		}

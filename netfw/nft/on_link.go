@@ -53,6 +53,7 @@ func onLinkChains() []chain {
 	known := join(fromBound(false), match{ // the key of a prefix has no entry
 		load(expr.PayloadBaseNetworkHeader, 8+prefixBytes, 16-prefixBytes),
 		differs(bytes.Repeat([]byte{0xff}, 16-prefixBytes))})
+	// Offset 8 is the target address of a neighbour solicitation.
 	forRouter := join(known, solicitation, match{load(expr.PayloadBaseTransportHeader, 8, 16), equal(router.AsSlice())})
 	toProcess, validMAC := goTo("to_process"), fromMAC(macAddresses)
 	return []chain{

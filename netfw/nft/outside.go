@@ -111,6 +111,7 @@ func compileOutside(o Outside) desiredObjects {
 		chain{object{inet, "forward"}, &hook{
 			nftables.ChainTypeFilter, nftables.ChainHookForward, 0, nftables.ChainPolicyAccept,
 		}, throughHost(o)})
+	// With IPv6, the NAT chain below is needed even without Masquerade, for unique local addresses.
 	if o.IPv6 != nil {
 		o.compileIPv6(&u)
 	} else if !o.Masquerade {

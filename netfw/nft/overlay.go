@@ -45,6 +45,7 @@ func (t *Table) peerChanges(p *plan, want []Peer) {
 		peer.Addrs = slices.Clone(peer.Addrs)
 		u := compilePeer(peer)
 		p.changes = append(p.changes, change{key, &u, func() { t.mu.peers[key] = peer }})
+		// If the kernel refuses the change, fail closed by removing the peer. A nil unit is a deletion.
 		p.onRefusal(key, func() change { return change{key, nil, func() { delete(t.mu.peers, key) }} })
 	}
 	for key := range t.mu.peers {
@@ -158,6 +159,7 @@ func (c *Cluster) toHosts(services []Service) []rule {
 		if s.Addr != c.Self && c.Hosts[s.Addr] == nil {
 			continue
 		}
+		// The loop assigns s.Addr, which yields one rule for each other host.
 		for _, s.Addr = range slices.SortedFunc(maps.Keys(c.Hosts), netip.Addr.Compare) {
 			rules = append(rules, s.rule())
 		}

@@ -27,6 +27,7 @@ const (
 // NewOfHost returns a Table in the process's namespace. ApplyOutside gives the table the flags, unless the kernel does
 // not know them. NewOfHost changes nothing.
 func NewOfHost(name string, flags Flags) *Table {
+	// Namespace descriptor 0 means the process's own.
 	t := New(name, 0)
 	t.mu.flags = flags
 	return t
@@ -60,6 +61,7 @@ func (t *Table) applyOwned(u desiredObjects) error {
 		interim := NewOfHost(t.name+"_interim", flagOwner)
 		defer interim.Close()
 		if err = interim.applyWhole(u); err == nil {
+			// Discard the cached content, so that it is read from the kernel again.
 			t.mu.kernel = nil
 			err = t.exchange(true, append(t.deletion(), t.creation()...)...)
 		}
@@ -132,6 +134,7 @@ func (t *Table) exchange(commit bool, requests ...netlink.Message) error {
 			Data: []byte{unix.AF_UNSPEC, unix.NFNETLINK_V0, 0, unix.NFNL_SUBSYS_NFTABLES}}
 	}
 	all := append([]netlink.Message{limit(unix.NFNL_MSG_BATCH_BEGIN)}, requests...)
+	// The kernel rolls back a batch that has no end marker.
 	if commit {
 		all = append(all, limit(unix.NFNL_MSG_BATCH_END))
 	}

@@ -57,7 +57,7 @@ func (t *Table) readAll() (*kernelState, error) {
 			if s.Anonymous {
 				continue // an anonymous set of a rule
 			}
-			// Volatile elements.
+			// Packets and timers change the elements of these sets, so they are neither read nor reconciled.
 			if slices.Contains([]string{rates, unresolvedSet, flowSets, offloadMaps}, kindOf(s.Name)) {
 				m.sets[object{fam, s.Name}] = map[string]string{}
 				continue
@@ -74,10 +74,12 @@ func (t *Table) readAll() (*kernelState, error) {
 			m.sets[object{fam, s.Name}] = vals
 		}
 	}
+	// An empty chain named format records the version of the rule encoding.
 	if _, ok := m.chains[object{inet, format}]; !ok {
 		// Another version made the table, and its rules may do something else with the same text.
 		m.foreign = len(m.chains) > 0
 		for o := range m.chains {
+			// No real rule has this text, so every chain is rewritten.
 			m.chains[o] = []string{"of another format"}
 		}
 	}
@@ -252,6 +254,7 @@ func (t *Table) Verify() (changed bool, err error) {
 		maps.EqualFunc(now.sets, t.mu.kernel.sets, maps.Equal) {
 		return false, nil
 	}
+	// Discard the cached content, so that the next Apply reads the kernel again.
 	t.mu.kernel = nil
 	return true, nil
 }

@@ -40,6 +40,7 @@ type routeSpan struct {
 // flatten divides all addresses of a family among the routes, by the longest prefix. Of two routes with the same
 // destination the later one counts.
 func flatten(routes []Route, v4 bool) (out []routeSpan) {
+	// none is the implicit default route, which drops packets.
 	none := Route{Destination: netip.PrefixFrom(netip.IPv6Unspecified(), 0), Mark: Blackhole}
 	if v4 {
 		none.Destination = netip.PrefixFrom(netip.IPv4Unspecified(), 0)
@@ -50,6 +51,7 @@ func flatten(routes []Route, v4 bool) (out []routeSpan) {
 			sorted = append(sorted, routeSpan{block(r.Destination), &routes[k]})
 		}
 	}
+	// Sort by first address, with enclosing blocks before those inside them.
 	slices.SortStableFunc(sorted, func(a, b routeSpan) int {
 		return cmp.Or(strings.Compare(a.from, b.from), strings.Compare(b.to, a.to))
 	})
@@ -81,6 +83,7 @@ func flatten(routes []Route, v4 bool) (out []routeSpan) {
 func markOf(routes []Route, dst netip.Addr) uint32 {
 	best := Route{Mark: Blackhole}
 	for _, r := range routes {
+		// The zero prefix has length -1, so any matching route replaces the initial value.
 		if r.Destination.Bits() >= best.Destination.Bits() && r.Destination.Contains(dst) {
 			best = r
 		}
@@ -109,6 +112,7 @@ func compileRoutes(id string, routes []Route) desiredObjects {
 				open = append(open, s.span)
 			}
 		}
+		// If all addresses have the same mark, no map is needed.
 		r := accepts(set.describe(), family(v4), setMark(set.marks[0]))
 		if len(set.marks) > 1 {
 			r = accepts(r.text, family(v4), match{loadAddr(v4, false), set.lookup, storeMark()})

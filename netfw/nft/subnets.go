@@ -70,6 +70,7 @@ func (k unitKind[T]) changes(p *plan, want map[string]T) (removals []change) {
 	for id, spec := range want {
 		if have, ok := k.applied[id]; !ok || !k.equal(have, spec) {
 			p.changes = append(p.changes, put(id, spec))
+			// If the kernel refuses the change, fail closed with the zero value.
 			p.onRefusal(k.name+" "+id, func() change { return put(id, *new(T)) })
 		}
 	}
@@ -117,6 +118,7 @@ func compileSubnet(id, number string, s Subnet) (u desiredObjects) {
 		}
 		return append(rules, verdict("by "+next, goTo(next)))
 	}
+	// The chains ro_ and ri_ belong to a route table, and ao_ and ai_ to an ACL, for outbound and inbound packets.
 	var out, in, routes []rule
 	if s.Routes != "" {
 		routes = unlessWithin(false, append(setMark(Direct), accept()), "ro_"+s.Routes)
@@ -127,6 +129,7 @@ func compileSubnet(id, number string, s Subnet) (u desiredObjects) {
 		out = unlessWithin(false, one(returnVerdict()), "ao_"+s.ACL)
 		in = append(in, unlessWithin(true, one(returnVerdict()), "ai_"+s.ACL)...)
 	}
+	// The zero Subnet is the fallback after the kernel refuses a change.
 	if !s.CIDR.IsValid() {
 		out, in = []rule{drops("all")}, []rule{drops("all")}
 	}

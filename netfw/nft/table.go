@@ -160,6 +160,7 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 	t.flowLogChanges(p, f.Taps)
 	t.barrierChanges(p, f.Barrier)
 	slots, gateways := slots(f.Taps), gatewayAddrs(f.Taps)
+	// Recompile the shared base rules only if an input of compileBase has changed.
 	if b := t.mu.base; b == nil || b.Uplink != f.Uplink || b.Overlay != f.Overlay || b.Metadata != f.Metadata ||
 		b.EndpointPort != f.EndpointPort || (len(b.Balancers) > 0) != (len(f.Balancers) > 0) ||
 		!slices.Equal(b.DNS, f.DNS) || !slices.Equal(b.Blocks, f.Blocks) || t.mu.slots != slots ||
@@ -182,6 +183,7 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 	t.balancerChanges(p, f.Balancers)
 	// Delete taps before groups, because their elements refer to the groups' chains.
 	for name, previous := range t.mu.taps {
+		// If all applied taps are still wanted, there is nothing to delete.
 		if p.keptTaps == len(t.mu.taps) {
 			break
 		}
@@ -212,6 +214,7 @@ func (t *Table) groupChanges(p *plan, want []Group) []error {
 	for k := range want {
 		g := &want[k]
 		previous := t.mu.groups[g.ID]
+		// A group that is already marked in this round is a duplicate.
 		if previous != nil && previous.round == t.mu.round || added[g.ID] {
 			errs = append(errs, fmt.Errorf("%w: group %s comes twice", ErrInvalid, g.ID))
 			continue
@@ -263,7 +266,8 @@ func (t *Table) groupChange(g Group) change {
 	return change{"group " + g.ID, &u, func() { t.mu.groups[g.ID] = &applied[Group]{g, t.mu.round} }}
 }
 
-// tapRemoval returns the change that deletes the rules of a tap. The guard then drops all packets of the tap.
+// tapRemoval returns the change that deletes the rules of a tap. The anti-spoofing chain then drops all packets of the
+// tap.
 func (t *Table) tapRemoval(name string) change {
 	return change{"tap " + name, nil, func() { delete(t.mu.taps, name) }}
 }
@@ -431,6 +435,7 @@ func (t *Table) transact(chunk []change) error {
 			}
 		}
 		if err == nil {
+			// Apply the committed changes to the cached kernel state.
 			b.learn(t.mu.kernel)
 			for _, c := range chunk {
 				if old, ok := t.mu.units[c.key]; ok {

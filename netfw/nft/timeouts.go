@@ -29,6 +29,7 @@ func (t *Table) timeoutChanges(p *plan, taps []Tap) {
 	names := map[string]bool{}
 	for k := range taps {
 		add := func(protocol, replied, unreplied int) {
+			// A timeout of 0 keeps the kernel's default.
 			if replied > 0 && taps[k].validate() == nil {
 				name := fmt.Sprintf(timeoutName, protocol, replied, unreplied)
 				names[name] = true

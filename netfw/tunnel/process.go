@@ -40,6 +40,7 @@ func openInProcess(c Config, setUp func() error) (engine, error) {
 	return process{d, map[PublicKey][]netip.Addr{}}, nil
 }
 
+// persist makes the tun device outlive the process.
 func persist(dev tun.Device) error {
 	raw, err := dev.File().SyscallConn()
 	if err != nil {

@@ -121,6 +121,7 @@ func (l *Log) Add(to *object.Logging, at time.Time, record []byte) {
 // halfFull reports whether the batches of an account are due because they fill half of what the account may hold. The
 // caller holds l.mu.
 func (l *Log) halfFull(account string) bool {
+	// An account may hold half of Memory.
 	return account != "" && l.mu.bytes[account] >= l.cfg.Memory/4
 }
 
@@ -225,6 +226,7 @@ func (b *batch) key(now time.Time) string {
 		}
 		prefix += b.to.Source.Owner.AccountID + "/" + b.to.Source.Region + "/" + b.to.Source.Bucket + "/" +
 			day.Format("2006/01/02") + "/"
+		// With EventTime partitioning, the timestamp in the key is midnight of the events' day.
 		if b.to.Keys == object.LogKeysByEvent {
 			now = day.Truncate(24 * time.Hour)
 		}

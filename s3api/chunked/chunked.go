@@ -104,6 +104,7 @@ func NewReader(body io.Reader, o Options) (*Reader, error) {
 	case "", sigv4.UnsignedPayload:
 		r.src = &plain{src: body, left: r.size}
 	case sigv4.StreamingUnsignedTrailer:
+		// There is no signature chain, and trailers are allowed.
 		r.src = newFramed(body, r, announced, nil, true, o.MinChunk)
 	case sigv4.StreamingSigned, sigv4.StreamingSignedTrailer:
 		if o.Signature == nil || o.Signature.Version != 4 {
@@ -117,6 +118,7 @@ func NewReader(body io.Reader, o Options) (*Reader, error) {
 		return nil, errs.New(errs.NotImplemented, NotImplemented,
 			"A header you provided implies functionality that is not implemented: chunks signed with ECDSA (SigV4a)")
 	default:
+		// Any other value must be the body's SHA-256 in hex.
 		h, err := newHashed(body, r.size, o.PayloadHash)
 		if err != nil {
 			return nil, err

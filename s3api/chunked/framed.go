@@ -56,6 +56,7 @@ func (f *framed) Read(p []byte) (int, error) {
 			if err != nil {
 				return n, err
 			}
+		// The buffer is empty, so return the data instead of blocking on the next chunk header.
 		case n > 0 && f.r == f.w:
 			return n, nil
 		case f.open:
@@ -241,6 +242,7 @@ func (f *framed) rest() ([]byte, error) {
 
 // parseSize parses the hexadecimal size of a chunk. It accepts only digits, without a sign or a prefix.
 func parseSize(digits []byte) (int64, error) {
+	// 15 hex digits cannot overflow an int64.
 	if len(digits) == 0 || len(digits) > 15 {
 		return 0, fmt.Errorf("%d digits", len(digits))
 	}

@@ -40,6 +40,7 @@ type hashed struct {
 
 func newHashed(src io.Reader, size int64, want string) (*hashed, error) {
 	h := &hashed{plain: plain{src: src, left: size}, sum: sha256.New()}
+	// Clip so that Decode cannot overrun h.want. The extra digit makes an overlong value fail.
 	if n, err := hex.Decode(h.want[:], []byte(clip(want, 2*sha256.Size+1))); err != nil || n != sha256.Size {
 		return nil, errs.New(errs.Invalid, InvalidRequest, "The value of x-amz-content-sha256 header is invalid.")
 	}
@@ -67,6 +68,7 @@ func (s *hashed) Read(p []byte) (int, error) {
 
 // readSome reads at least one byte, or returns an error.
 func readSome(src io.Reader, p []byte) (int, error) {
+	// Like bufio, give up after 100 empty reads.
 	for range 100 {
 		if n, err := src.Read(p); n > 0 || err != nil {
 			return n, err

@@ -22,6 +22,7 @@ const typeString = 7
 // Append appends a message to b.
 func Append(b []byte, headers []Header, payload []byte) []byte {
 	begin := len(b)
+	// Reserve the prelude: the two lengths and their checksum.
 	b = append(b, make([]byte, 12)...)
 	for _, h := range headers {
 		b = append(b, byte(len(h.Name)))
@@ -33,7 +34,9 @@ func Append(b []byte, headers []Header, payload []byte) []byte {
 	prelude := b[begin:]
 	binary.BigEndian.PutUint32(prelude[4:], uint32(len(prelude)-12))
 	b = append(b, payload...)
+	// append may have moved b.
 	prelude = b[begin:]
+	// The total length includes the final checksum.
 	binary.BigEndian.PutUint32(prelude, uint32(len(prelude)+4))
 	binary.BigEndian.PutUint32(prelude[8:], crc32.ChecksumIEEE(prelude[:8]))
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b[begin:]))

@@ -185,6 +185,7 @@ func scalar(v any) (string, bool) {
 func number(v any) (int64, bool) {
 	switch v := v.(type) {
 	case float64:
+		// A float64 holds integers exactly only up to 2^53.
 		if v != math.Trunc(v) || math.Abs(v) > 1<<53 {
 			return 0, false
 		}
@@ -232,6 +233,7 @@ func (c *condition) holds(value string) bool {
 	if !c.prefix {
 		return value == c.value
 	}
+	// S3 treats a Content-Type with commas as a list, and every item must match.
 	if c.field == "content-type" && strings.Contains(value, ",") {
 		for part := range strings.SplitSeq(value, ",") {
 			if !strings.HasPrefix(strings.TrimSpace(part), c.value) {

@@ -67,6 +67,7 @@ func (e *Error) With(name, value string) *Error {
 		}
 	}
 	c := *e
+	// Capping the capacity forces a copy, so e is not affected.
 	c.Details = append(c.Details[:len(c.Details):len(c.Details)], Field{name, value})
 	return &c
 }

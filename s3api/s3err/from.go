@@ -56,9 +56,11 @@ func From(err error) *Error {
 	}
 	code, named := codeOf(e)
 	out := New(code)
+	// Do not reveal the messages of server errors to the client.
 	if e.Msg != "" && out.Status < http.StatusInternalServerError {
 		out.Message = e.Msg
 	}
+	// NotImplemented has a 5xx status, but its message may be shown if the error's reason names an S3 code.
 	switch {
 	case e.Kind != errs.NotImplemented:
 	case !named:

@@ -134,6 +134,7 @@ func (d *Doc) TimeText(t time.Time) {
 	if ms < 0 || day != d.day || d.date[0] == 0 {
 		start := len(d.b)
 		d.b = appendTime(d.b, t)
+		// Cache only dates from 1970 on that have a four-digit year.
 		if len(d.b)-start == len(TimeFormat) && ms >= 0 {
 			d.day = day
 			copy(d.date[:], d.b[start:])

@@ -92,6 +92,7 @@ func (g *tokenFilter) Token() (xml.Token, error) {
 	case xml.Directive:
 		return nil, errors.New("document type declaration")
 	case xml.ProcInst:
+		// Allow only the XML declaration, before the root element.
 		if e.Target != "xml" || g.seen {
 			return nil, errors.New("processing instruction")
 		}
@@ -112,6 +113,7 @@ func (g *tokenFilter) Token() (xml.Token, error) {
 		if g.depth > maxDepth || g.elements > maxElements || g.attributes > maxElements {
 			return nil, errors.New("too many elements or attributes")
 		}
+		// begin, within and end check the element against its schema.
 		if err := g.begin(e); err != nil {
 			return nil, err
 		}

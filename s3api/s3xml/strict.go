@@ -78,6 +78,7 @@ func (g *tokenFilter) begin(start xml.StartElement) error {
 	e, name := g.root, start.Name.Local
 	if len(g.open) > 0 {
 		at := g.open[len(g.open)-1]
+		// Descendants of an ignored element inherit its description, and so are ignored too.
 		e = at.Element
 		if at.Type != Ignored {
 			i := at.index(name)

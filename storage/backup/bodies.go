@@ -108,6 +108,7 @@ func (b *bodies) add(copies []found) error {
 	if old != nil {
 		return b.enter(*old)
 	}
+	// owner is the length of the blob's back reference, which is stored before its data.
 	at, owner, err := b.read(copies)
 	if err != nil {
 		return err
@@ -122,6 +123,7 @@ func (b *bodies) add(copies []found) error {
 
 // previousEntry returns the blob's entry in the previous backup, if all its pieces still exist.
 func (b *bodies) previousEntry(ref blobref.Ref) (*Entry, error) {
+	// Blobs arrive in index order, so one forward pass over the previous index is enough.
 	for !b.done {
 		if b.last == nil {
 			e, err := b.old.next(b.w.ctx)
@@ -185,6 +187,7 @@ func (b *bodies) read(copies []found) (at []location, owner int, err error) {
 		return nil, 0, context.Cause(w.ctx)
 	}
 	w.lost[ref.ID] = err
+	// body.err is nil unless writing to the repository failed. An unreadable blob does not fail the backup.
 	return nil, 0, body.err
 }
 
@@ -232,6 +235,7 @@ func (b *bodies) seal() error {
 		if err != nil {
 			return err
 		}
+		// This fills in the hash for every location that points to the piece.
 		*b.piece = h
 		b.buf, b.piece = nil, nil
 	}
@@ -241,12 +245,14 @@ func (b *bodies) seal() error {
 // enter adds an entry to the index.
 func (b *bodies) enter(e Entry) error {
 	b.open = append(b.open, e)
+	// Chunk boundaries depend on blob IDs, so unchanged index chunks are reused by the next backup.
 	if !endsChunk(e.Ref.ID) {
 		return nil
 	}
 	b.full = append(b.full, b.open)
 	b.waiting += len(b.open)
 	b.open = nil
+	// With no piece being filled, all hashes are known.
 	if b.buf == nil {
 		return b.flushIndex()
 	}

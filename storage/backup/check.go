@@ -81,6 +81,7 @@ func (r *Repository) Verify(ctx context.Context, id string, pace func(context.Co
 		}
 		partial = partial || err != nil
 	}
+	// Any piece may belong to the backup with the unreadable index, so verify them all.
 	if partial {
 		have, err := r.pieces(ctx)
 		if err != nil {

@@ -130,6 +130,7 @@ func (f *Directory) List(ctx context.Context, dir string, fn func(string, int64)
 		}
 		return fn(filepath.ToSlash(name), info.Size())
 	})
+	// A missing root is an empty listing, but a file that vanishes during the walk is an error.
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, serr := os.Stat(root); errors.Is(serr, fs.ErrNotExist) {
 			return nil

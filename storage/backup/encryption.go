@@ -74,6 +74,7 @@ func Encrypt(ctx context.Context, t Target, passphrase string) (*Repository, err
 
 // createKey writes the key of a repository that has none. The caller holds the lock.
 func createKey(ctx context.Context, t Target, passphrase string) error {
+	// If another process has created the key meanwhile, err is nil and there is nothing to do.
 	if _, err := t.Get(ctx, keyFile); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -103,6 +103,7 @@ func decodeChunk(data []byte) ([]Entry, error) {
 		e.Ref.Partition = blobref.Partition(d.number(math.MaxUint32))
 		e.Ref.Size = d.number(math.MaxInt64 / 2)
 		e.owner = int(d.number(blobref.MaxOwnerLen))
+		// An extent is three varints, so at least 3 bytes.
 		e.at = make([]location, min(d.count(3), maxExtents))
 		total := int64(0)
 		for i := range e.at {

@@ -100,7 +100,7 @@ func (r *Repository) RestoreBodies(ctx context.Context, m *Manifest, write func(
 	}
 }
 
-// pieceCache keeps the most recently used pieces. Concurrent requests for a piece share one read.
+// pieceCache keeps the most recently loaded pieces. Concurrent requests for a piece share one read.
 type pieceCache struct {
 	repo   *Repository
 	mu     sync.Mutex
@@ -134,6 +134,7 @@ func (c *pieceCache) get(ctx context.Context, h Hash) ([]byte, error) {
 // blob assembles a blob from its pieces.
 func (c *pieceCache) blob(ctx context.Context, e *Entry) (*Blob, error) {
 	b := &Blob{Ref: e.Ref}
+	// The first e.owner bytes are the blob's back reference, and the rest is its data.
 	owner := int64(e.owner)
 	for _, l := range e.at {
 		data, err := c.get(ctx, *l.piece)

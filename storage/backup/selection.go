@@ -34,6 +34,7 @@ func (r *Repository) NewSelection(m *Manifest, spool *os.File) *Selection {
 func (s *Selection) Select(ctx context.Context, refs []blobref.Ref) error {
 	s.entries, s.offsets = make(map[blobref.ID]*Entry), make(map[blobref.ID]int64)
 	for _, ref := range refs {
+		// A nil entry marks a blob that is wanted but not yet found in the index.
 		s.entries[ref.ID] = nil
 	}
 	var small []*Entry
@@ -55,6 +56,7 @@ func (s *Selection) Select(ctx context.Context, refs []blobref.Ref) error {
 	slices.SortFunc(small, byLocation)
 	var end int64
 	for _, e := range small {
+		// Open reads the remaining blobs from their pieces.
 		if end+e.Ref.Size > MaxSpool {
 			break
 		}

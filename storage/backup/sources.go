@@ -41,6 +41,7 @@ func (b *bodies) copy(sources []found, to *packed) (why error) {
 	for _, s := range sources {
 		var err error
 		switch code, off := s.ref.Fragment.Code, to.n-start; {
+		// Without an erasure code, the source is a full replica.
 		case code.IsZero():
 			err = s.read(ctx, to, off, size-off)
 		case slices.Contains(decoded, code):
@@ -57,6 +58,7 @@ func (b *bodies) copy(sources []found, to *packed) (why error) {
 			_, err = decoder.WriteRange(ctx, to, off, size-off)
 			err = errors.Join(err, decoder.Close())
 		}
+		// to.err is a failure to write the backup, which another source cannot fix.
 		if err == nil || to.err != nil {
 			return err
 		}

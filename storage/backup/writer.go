@@ -80,6 +80,7 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 	var last int64
 	for _, l := range all {
 		if l.Err == nil {
+			// Clamp so that last+1 cannot overflow.
 			last = min(l.Manifest.Number, math.MaxInt64-1)
 		}
 		if errors.Is(l.Err, ErrNewerFormat) {
@@ -89,6 +90,7 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 			w.prev = l.Manifest
 		}
 	}
+	// SSTable names are unique only within one metadata store.
 	if w.prev != nil && w.prev.Source == o.Source {
 		for _, f := range w.prev.Files {
 			if strings.HasSuffix(f.Name, ".sst") {

@@ -41,6 +41,7 @@ const (
 // files. A copy replaces the original only after it is durable, and only if the blob was not deleted in the meantime. A
 // file is removed only after the index without it is durable. Only one compaction runs at a time.
 func (d *Device) Compact(ctx context.Context, o CompactOptions) (CompactStats, error) {
+	// await runs the function, but returns ErrHung if the disk stops responding.
 	return await(d, changing, func() (CompactStats, error) { return d.compact(ctx, o) }, nil)
 }
 
@@ -69,6 +70,7 @@ func (d *Device) retireDead(minDead float64) {
 		return
 	}
 	defer d.leave()
+	// A lane holds the active segment for one size class of blobs.
 	for i := range d.lanes {
 		l := &d.lanes[i]
 		l.mu.Lock()
@@ -116,6 +118,7 @@ func (x *index) compactable(s *segment) (dead float64, sparse bool) {
 		return 1, true
 	case s.missing || s.rec.state == stateOpen:
 		return 0, false
+	// An earlier compaction failed to copy the remaining blobs, and none has been deleted since.
 	case s.rec.live > 0 && s.stuck == s.rec.live:
 		return 0, false
 	}
@@ -131,6 +134,8 @@ func (d *Device) worthCompacting(s *segment, live int64) bool {
 			return false
 		}
 	}
+	// keep is the space that must stay free. Without hole punching only compaction frees space, so it may use part of
+	// the reserve.
 	keep := d.keepFor(kindBlob)
 	if d.noHoles.Load() {
 		keep = d.keepFor(kindCopy)
@@ -235,6 +240,7 @@ func (m *mover) region(ctx context.Context, live region) error {
 	if err != nil {
 		return err
 	}
+	// The copy is committed only if the index still has the blob at p.
 	w.move = &entry{move: true, from: p, source: m.s}
 	if _, err := r.WriteRange(ctx, w, 0, p.size); err != nil {
 		w.Abort()

@@ -8,6 +8,7 @@ import (
 // intact returns how many blocks at the start of p match their checksums. p has whole blocks with their checksums, and
 // only the last may be short. block is the number of the first block in p.
 func intact(p []byte, seed uint32, block int64) int64 {
+	// Verify three blocks at a time for speed. stride is the size of a block with its checksum.
 	first := block
 	for ; len(p) >= 3*stride; p = p[3*stride:] {
 		sums := [3]uint32{blockStart(seed, block), blockStart(seed, block+1), blockStart(seed, block+2)}

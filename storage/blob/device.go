@@ -31,7 +31,7 @@ const (
 
 // Device is a directory with segments of blobs and their index. All methods are safe for concurrent use.
 //
-// Lock order: fence, compactMu, life, reclaimMu, removals, lane.mu, index.mu, growing.mu. No other lock is acquired
+// Lock order: fence, compactMu, closeMu, reclaimMu, removals, lane.mu, index.mu, growing.mu. No other lock is acquired
 // while one of the remaining locks is held.
 type Device struct {
 	opts Options
@@ -121,6 +121,7 @@ func Open(ctx context.Context, o Options) (*Device, error) {
 		d.release()
 		d.closeMu.Unlock()
 	}
+	// If the disk hangs, run returns ErrHung, and calls discard once open has returned.
 	if err := d.run(changing, func() error { return d.open(ctx) }, discard); err != nil {
 		if errors.Is(err, ErrHung) {
 			d.abandoned.Store(true)
@@ -140,6 +141,7 @@ func (d *Device) open(ctx context.Context) error {
 	if err := d.fs.MkdirAll(d.opts.Dir, 0o700); err != nil {
 		return fmt.Errorf("create directory: %w", err)
 	}
+	// os.Stat bypasses d.fs, so register the call with the watchdog by hand.
 	call := d.reads.begin()
 	d.home, _ = os.Stat(d.opts.Dir)
 	call.end()
@@ -263,6 +265,7 @@ func (d *Device) sync() error {
 // Close waits for running calls, makes the index durable and unlocks the directory. Afterwards writers return errors,
 // but open readers can be used until they are closed. After ErrHung, the device is closed when its disk responds.
 func (d *Device) Close() error {
+	// Make sure that Close does not wait for a hung disk, even if this is the only device.
 	d.SetOnlyDevice(false)
 	err := d.run(changing, d.close, func() { _ = d.close() }) // there is no caller left to report the error to
 	if errors.Is(err, ErrHung) {
@@ -302,6 +305,7 @@ func (d *Device) release() (first error) {
 	d.handles.close()
 	d.pipes.close()
 	for _, s := range d.segs.m {
+		// grow is the write state of a segment. takeClose ensures that its file is closed once.
 		if s.grow != nil && s.grow.takeClose() {
 			note(s.grow.file.Close())
 		}

@@ -48,6 +48,7 @@ func (ds Digests) merge(g Group, d Digest) {
 // Digests calls Fence, and then returns the digests of all committed replicas and fragments. The first call reads the
 // whole index. From then on the device keeps the digests up to date in memory.
 func (d *Device) Digests(ctx context.Context, ringVersion uint64) (Digests, error) {
+	// await runs the function, but returns ErrHung if the disk stops responding.
 	return await(d, changing, func() (Digests, error) { return d.digests(ctx, ringVersion) }, nil)
 }
 
@@ -77,6 +78,7 @@ func (x *index) loadDigests() error {
 	}
 	x.mu.Lock()
 	it, err := x.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyBlob}, UpperBound: []byte{keyBlob + 1}})
+	// From here on, writers record in x.digests the changes that the iterator does not see.
 	x.digests = make(Digests)
 	x.mu.Unlock()
 	stored := make(Digests)

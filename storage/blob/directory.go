@@ -99,6 +99,7 @@ func claimDir(fsys vfs.FS, dir string, id blobref.DeviceID) error {
 	if j.Device != id {
 		return fmt.Errorf("%w: its %s says device %d", ErrWrongDevice, deviceFile, j.Device)
 	}
+	// Upgrade by rewriting device.json. Existing segments are kept.
 	if j.Format < dirFormat {
 		return makeDir(fsys, dir, id)
 	}

@@ -166,6 +166,7 @@ func (h *header) encode(p []byte) {
 	le.PutUint32(p[36:], 0)
 	if !h.fragment.IsZero() {
 		p[4] = cauchyVersion
+		// This appends in place, and so fills p[36:40].
 		h.fragment.Append(p[:36])
 	}
 	le.PutUint64(p[40:], uint64(h.size))

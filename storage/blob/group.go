@@ -76,6 +76,7 @@ func (d *Device) leadRound(s *segment, g *group, own *entry) {
 		offs = append(offs, e.place.off)
 	}
 	if err != nil {
+		// Mark the regions as no longer in flight. On success, the index commit has done so.
 		s.grow.complete(offs...)
 	}
 	for i, e := range round {
@@ -89,6 +90,7 @@ func (d *Device) leadRound(s *segment, g *group, own *entry) {
 	g.spare = round[:0]
 	var next *entry
 	for _, e := range g.waiting {
+		// An entry without a channel has no goroutine waiting on it, so it cannot lead.
 		if e.wake != nil {
 			next = e
 			break

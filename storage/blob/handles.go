@@ -71,6 +71,7 @@ func (c *handles) acquire(n uint32) (*handle, error) {
 		}
 	}
 	h := c.m[n]
+	// While mu was released, the cache was closed or another goroutine opened the file.
 	if f != nil && (c.closed || h != nil) {
 		_ = f.Close()
 	}

@@ -91,6 +91,7 @@ func (x *index) sync() error {
 		return x.fatal("index", errors.New("an earlier write failed"))
 	}
 	b := x.db.NewBatch()
+	// An empty log record forces a WAL sync without changing any key.
 	if err := b.LogData(nil, nil); err != nil {
 		return fmt.Errorf("blob: index: %w", err)
 	}
@@ -409,6 +410,7 @@ func (x *index) fillRemoval(b *pebble.Batch, segs func(uint32) *segment, rs []re
 				return 0, err
 			}
 		}
+		// Digests are maintained only after their first use.
 		if x.digests != nil {
 			x.digests.Add(r.ref(p.size), -1)
 		}
@@ -418,6 +420,7 @@ func (x *index) fillRemoval(b *pebble.Batch, segs func(uint32) *segment, rs []re
 			continue
 		}
 		touched[s] = struct{}{}
+		// Recovery rescans this part of the segment, and would resurrect the blob without a tombstone.
 		if p.off >= s.rec.watermark {
 			s.tombs = append(s.tombs, p.off)
 			if err := b.Set(pageKey(keyTombstone, p.segment, p.off), nil, nil); err != nil {

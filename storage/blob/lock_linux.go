@@ -14,6 +14,7 @@ import (
 // lockFile takes a file lock that conflicts with fsys.Lock. It avoids fsys.Lock itself because Pebble also reserves the
 // file name within the process, so a hung disk would keep its replacement at the same path from being opened.
 func lockFile(fsys vfs.FS, name string) (io.Closer, error) {
+	// A simulated file system has no kernel locks.
 	if vfs.Root(fsys) != vfs.Default {
 		return fsys.Lock(name)
 	}

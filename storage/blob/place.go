@@ -140,6 +140,7 @@ func (q region) append(b []byte) []byte {
 
 func decodeRegion(b []byte) (region, error) {
 	var q region
+	// The partition and the ID take 20 bytes.
 	const fixed = 20 + placeLen
 	var ok bool
 	if q.fragment, ok = blobref.DecodeFragment(b[min(fixed, len(b)):]); !ok || len(b) < fixed {

@@ -17,6 +17,7 @@ const ballastSize = 16 << 20
 
 // probe finds out whether the disk works, even while no request uses it.
 func (d *Device) probe() {
+	// enter fails once the device is closed.
 	if d.enter() != nil {
 		return
 	}
@@ -62,6 +63,7 @@ func (d *Device) adjustBallast() {
 	if errors.Is(d.checkSpace(1<<20, 0), ErrNoSpace) {
 		_ = d.fs.Remove(d.ballastPath())
 	}
+	// Create the ballast only if it is missing, fits within the reserve, and the whole reserve is free.
 	if _, err := d.fs.Stat(d.ballastPath()); err == nil || d.opts.Reserve < ballastSize ||
 		d.checkSpace(0, d.opts.Reserve) != nil {
 		return

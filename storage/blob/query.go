@@ -18,6 +18,7 @@ func (d *Device) Stat(ctx context.Context, ref blobref.Ref) (Info, error) {
 	if err := ctx.Err(); err != nil {
 		return Info{}, err
 	}
+	// await runs the function, but returns ErrHung if the disk stops responding.
 	return await(d, reading, func() (Info, error) { return d.inspect(ctx, ref, false, nil) }, nil)
 }
 
@@ -30,6 +31,7 @@ func (d *Device) inspect(
 		return Info{}, err
 	}
 	defer r.Close()
+	// fl describes corruption, and is nil if none was found.
 	owner, fl, err := r.inspect(ctx, deep, limit)
 	if fl != nil {
 		return Info{}, d.damage(r.ref, fl.off, fl.reason, fl.err)
@@ -101,6 +103,7 @@ func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(I
 		if len(page) < eachPage {
 			return nil
 		}
+		// Appending a zero byte gives the smallest key after the last one.
 		next = append(nameOf(page[len(page)-1].Ref).key(), 0)
 	}
 }
@@ -125,6 +128,7 @@ func (d *Device) findAll(ctx context.Context, refs ...blobref.Ref) (found []Info
 	}
 	for _, ref := range refs {
 		k := name{part: ref.Partition, id: ref.ID}.key()
+		// The key of a fragment is the replica's key plus a suffix.
 		it.SetBounds(k, append(k, 0xFF))
 		for ok := it.First(); ok && err == nil; ok = it.Next() {
 			var in Info

@@ -28,6 +28,7 @@ func (d *Device) Open(ctx context.Context, ref blobref.Ref) (*Reader, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	// If the disk hangs, await returns ErrHung, and the second function closes a reader that arrives late.
 	r, err := await(d, reading, func() (*Reader, error) { return d.find(ref) }, func(r *Reader) {
 		if r != nil {
 			_ = r.Close()
@@ -133,6 +134,7 @@ func (r *Reader) WriteRange(ctx context.Context, w io.Writer, off, n int64) (int
 	n = min(n, r.place.size-off)
 	if pw, ok := w.(PipeWriter); ok && n >= minSpliced && pw.TakesPipes() {
 		sent, err := r.splice(ctx, pw, off, n)
+		// errNoSplice means that the rest must be copied instead.
 		if !errors.Is(err, errNoSplice) {
 			return sent, err
 		}
@@ -173,6 +175,7 @@ func writeBlocks(w io.Writer, blocks [][]byte) (int, error) {
 	}
 	joined := blocks[0] // one write of all blocks is faster than one for each
 	for _, b := range blocks[1:] {
+		// This moves the blocks together in place, over the checksums between them.
 		joined = append(joined, b...)
 	}
 	n, err := w.Write(joined)
@@ -197,6 +200,7 @@ func (r *Reader) each(off, n int64, fn func(blocks [][]byte) error) error {
 	release := func(int) { r.d.bufs.put(buf) }
 	var rerr error
 	defer func() {
+		// A hung read still uses the buffer. await calls release when that read returns.
 		if !errors.Is(rerr, ErrHung) {
 			release(0)
 		}
@@ -211,6 +215,7 @@ func (r *Reader) each(off, n int64, fn func(blocks [][]byte) error) error {
 			return rerr
 		}
 		run, blocks := buf.p[:got], buf.blocks[:0]
+		// After a short read, keep only whole blocks.
 		if int64(got) < length {
 			run = run[:got/stride*stride]
 		}

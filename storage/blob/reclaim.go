@@ -24,6 +24,7 @@ var errInUse = errors.New("blob: the pages of the region are in use")
 // number of bytes. It copies nothing, so it works on a full disk. Regions that a reader or a snapshot still uses, or
 // that follow an in-flight write, are left for a later call. On a file system without holes it does nothing.
 func (d *Device) Reclaim(ctx context.Context) (int64, error) {
+	// await runs the function, but returns ErrHung if the disk stops responding.
 	return await(d, changing, func() (int64, error) { return d.reclaim(ctx) }, nil)
 }
 
@@ -71,6 +72,7 @@ func (d *Device) reclaimSegment(s *segment) (freed int64, err error) {
 	if err != nil {
 		return 0, err
 	}
+	// A reader that looked up its blob earlier but has not pinned it yet sees this change, and retries.
 	d.reclaims.Add(1)
 	dead := gaps(append(taken, h.pinned()...), watermark)
 	if len(dead) == 0 {
@@ -89,6 +91,7 @@ func (d *Device) reclaimSegment(s *segment) (freed int64, err error) {
 // gaps returns the parts of a segment before end that are not taken.
 func gaps(taken []extent, end int64) (free []extent) {
 	slices.SortFunc(taken, func(a, b extent) int { return cmp.Compare(a.off, b.off) })
+	// The first page is the segment header.
 	at := int64(pageSize)
 	for _, e := range append(taken, extent{end, end}) {
 		if to := min(e.off, end); at < to {
@@ -163,6 +166,7 @@ func (x *index) addHoles(s *segment, holes []extent) (sum int64, err error) {
 	defer b.Close()
 	for _, e := range holes {
 		sum += e.end - e.off
+		// Also forget the quarantined replicas in the hole, whose data is gone.
 		err = cmp.Or(err, b.Set(pageKey(keyHole, s.number, e.off), binary.AppendUvarint(nil, uint64(e.end-e.off)), nil),
 			x.scan(x.db, pageKey(keyQuarantined, s.number, e.off), pageKey(keyQuarantined, s.number, e.end),
 				func(key, _ []byte) error { return b.Delete(key, nil) }))

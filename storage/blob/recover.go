@@ -61,6 +61,7 @@ func (d *Device) openIndex() (rebuild bool, err error) {
 		}
 	}
 	for attempt := 0; ; attempt++ {
+		// Clear any failure that the damaged index has caused.
 		d.failure.Store(nil)
 		d.opaqueIndex, err = openIndex(d.opts, d.indexDir(), d.indexFailed)
 		if errors.Is(err, errDamagedIndex) && attempt == 0 {
@@ -73,6 +74,7 @@ func (d *Device) openIndex() (rebuild bool, err error) {
 		if err != nil {
 			return false, err
 		}
+		// The keyMeta entry exists only once the index is complete.
 		version, closer, err := indexOf(d).db.Get([]byte{keyMeta})
 		switch {
 		case err == nil:
@@ -132,6 +134,7 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 		}
 	}
 	if err := errors.Join(d.loadRecords(), d.loadProgress()); err != nil {
+		// This error makes restore rebuild the index.
 		return fmt.Errorf("%w: %w", errDamagedIndex, err)
 	}
 	names, err := d.fs.List(d.segmentDir())
@@ -311,6 +314,7 @@ func (d *Device) recoverSegment(ctx context.Context, s *segment, rebuild bool) (
 		return fmt.Errorf("open: %w", err)
 	}
 	defer func() {
+		// On success s.grow, the segment's write state, owns the file.
 		if s.grow == nil {
 			_ = f.Close()
 		}
@@ -385,6 +389,7 @@ func (t *tail) region(off int64, h *header) error {
 	if known && old.same(p) {
 		return nil
 	}
+	// A tombstone means that the blob was committed and then deleted.
 	if slices.Contains(t.s.tombs, off) {
 		t.dead++
 		return nil

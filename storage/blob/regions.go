@@ -68,6 +68,7 @@ func (d *Device) regions(lower, upper []byte) (page []region, err error) {
 // iterators while fn runs.
 func (d *Device) eachRegion(ctx context.Context, lower, upper []byte, fn func(region) error) error {
 	for {
+		// await runs the function, but returns ErrHung if the disk stops responding.
 		page, err := await(d, reading, func() ([]region, error) { return d.regions(lower, upper) }, nil)
 		for i := 0; i < len(page) && err == nil; i++ {
 			if err = ctx.Err(); err == nil {
@@ -78,6 +79,7 @@ func (d *Device) eachRegion(ctx context.Context, lower, upper []byte, fn func(re
 			return cmp.Or(err, ctx.Err())
 		}
 		last := page[eachPage-1].place
+		// Appending a zero byte gives the smallest key after the last one.
 		lower = append(pageKey(lower[0], last.segment, last.off), 0)
 	}
 }

@@ -62,6 +62,7 @@ func (s *scanner) find(p []byte) (*header, int64) {
 		if len(page) < 4 || binary.LittleEndian.Uint32(page) != regionMagic {
 			continue
 		}
+		// Clients do not know the nonce, so blob data cannot pass for a header.
 		if h, err := decodeHeader(page); err == nil && h.nonce == s.nonce {
 			return &h, at
 		}

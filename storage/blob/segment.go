@@ -198,6 +198,7 @@ func (d *Device) sealIfDone(s *segment) {
 	end, _ := s.grow.size()
 	err := d.failed()
 	if err == nil {
+		// trim bypasses d.fs, so register the call with the hung-disk watchdog by hand.
 		call := d.writes.begin()
 		trim(s.grow.file, end)
 		call.end()

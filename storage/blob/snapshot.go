@@ -25,6 +25,7 @@ type Hold struct {
 
 // Hold waits for running removals and blocks new ones. The caller must call Release.
 func (d *Device) Hold() (*Hold, error) {
+	// If the disk hangs, await returns ErrHung, and the second function releases a hold that is acquired late.
 	return await(d, changing, func() (*Hold, error) {
 		if err := d.enter(); err != nil {
 			return nil, err
@@ -66,6 +67,7 @@ func (h *Hold) Snapshot(name string) (string, error) {
 		late.Release()
 	})
 	if err != nil {
+		// After ErrHung the callback above releases the hold, so the caller's Release must not.
 		h.released = h.released || errors.Is(err, ErrHung)
 		return "", fmt.Errorf("blob: snapshot of device %d: %w", d.opts.Device, err)
 	}
@@ -112,6 +114,7 @@ func OpenSnapshot(o Options) (*Device, error) {
 	o = o.withDefaults()
 	d := &Device{opts: o, fs: o.FS, log: o.Logger.With("device", uint16(o.Device))}
 	refuse := fmt.Errorf("%w: %w", ErrFailed, ErrReadOnly)
+	// A failed device refuses writes but still serves reads.
 	d.failure.Store(&refuse)
 	d.handles = newHandles(o.OpenFiles, func(n uint32) (vfs.File, error) { return d.fs.Open(d.segmentPath(n)) })
 	var err error

@@ -28,6 +28,7 @@ func (d *Device) allocate(g *growing, end, keep int64) error {
 	}
 	step := d.opts.Preallocate
 	to := min((end+step-1)/step*step, max(d.opts.SegmentSize, end))
+	// If a whole step would cut into the reserve, allocate only what is needed.
 	if d.checkSpace(to-g.alloc, d.keepFor(kindBlob)) != nil {
 		to = end
 		if err := d.checkSpace(to-g.alloc, keep); err != nil {
@@ -122,6 +123,7 @@ func (d *Device) measure() (u Usage) {
 	if fs, err := d.fs.GetDiskUsage(d.opts.Dir); err == nil {
 		u.Free = max(0, int64(fs.AvailBytes)-d.keepFor(kindBlob))
 		u.Total = int64(fs.TotalBytes)
+		// refused is the size of the last allocation that failed. The device counts as full until that much is free.
 		refused := d.refused.Load()
 		if u.Full = u.Total > 0 && u.Free < max(refused, d.opts.Preallocate); !u.Full {
 			d.refused.CompareAndSwap(refused, 0)

@@ -144,6 +144,7 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 		r.d.pipes.put(pipe, empty)
 	}
 	defer func() {
+		// A hung read still uses the pipe and the mapping. run calls release when that read returns.
 		if !hung {
 			release()
 		}
@@ -172,6 +173,7 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 // fill puts length bytes of the blob data into the empty pipe, from offset off on, and verifies them. The error is
 // errNoSplice.
 func (r *Reader) fill(pipe *pipe, m *mapping, off, length int64) error {
+	// Register the call with the hung-disk watchdog.
 	defer r.d.reads.begin().end()
 	block, skip := off/blockSize, off%blockSize
 	count := blocksOf(skip + length)

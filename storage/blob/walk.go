@@ -68,10 +68,12 @@ func (d *Device) Walk(ctx context.Context, w *Walk, fn func(Info) error) error {
 // whole blob if deep is set. Unlike Stat and Verify it does not look up the blob, which may cost a seek. The errors are
 // the same.
 func (d *Device) Inspect(ctx context.Context, in Info, deep bool) (blobref.BackRef, error) {
+	// await runs the function, but returns ErrHung if the disk stops responding.
 	return await(d, reading, func() (blobref.BackRef, error) {
 		if h, err := d.handles.acquire(in.Segment); err == nil {
 			defer d.handles.put(h)
 			r := Reader{d: d, h: h, ref: in.Ref, place: in.place}
+			// fl is nil unless the data at that location is damaged.
 			if owner, fl, err := r.inspect(ctx, deep, nil); fl == nil {
 				return owner, err
 			}
@@ -85,6 +87,7 @@ func (d *Device) Inspect(ctx context.Context, in Info, deep bool) (blobref.BackR
 func (d *Device) Progress(t Task) Progress {
 	stored, _ := d.progress.Load(t)
 	p, _ := stored.(Progress)
+	// Keep the caller's appends from writing to the stored slice.
 	p.Walk.Suspects = slices.Clip(p.Walk.Suspects)
 	return p
 }

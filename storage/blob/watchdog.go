@@ -71,6 +71,7 @@ func (w *watchdog) err() error {
 func (w *watchdog) step() {
 	const n = uint32(len(w.calls))
 	now := w.tick.Load()
+	// calls is a ring buffer. Look at the calls that began one whole timeout ago.
 	overdue := w.calls[(now+n-ticks)%n].Load() > 0
 	if was := w.err() != nil; overdue && !was {
 		close(*w.alarm.Load())
@@ -95,6 +96,7 @@ const (
 // work is not started. After ErrHung, and only then, abandoned is called in the background once work is not running. It
 // gets the result of work or the zero value, and may be nil.
 func await[T any](d *Device, a access, work func() (T, error), abandoned func(T)) (_ T, err error) {
+	// Without a timeout, or another device to fail over to, simply wait for the disk.
 	if d.reads == nil || d.onlyDevice.Load() {
 		return work()
 	}

@@ -60,6 +60,7 @@ func (d *Device) Create(ctx context.Context, ref blobref.Ref, owner blobref.Back
 		return nil, err
 	}
 	owner = cloneOwner(owner) // create may outlast the call
+	// If the disk hangs, await returns ErrHung, and the second function releases a writer that arrives late.
 	return await(d, changing, func() (*Writer, error) { return d.create(ref, owner) }, func(w *Writer) {
 		if w != nil {
 			w.release()
@@ -78,7 +79,8 @@ func (d *Device) create(ref blobref.Ref, owner blobref.BackRef) (*Writer, error)
 	if ref.Size < 0 || len(owner) > blobref.MaxOwnerLen {
 		return nil, fmt.Errorf("%w: size %d, owner of %d bytes", ErrSize, ref.Size, len(owner))
 	}
-	if d.refused.Load() > 0 && ref.Size <= d.opts.SmallLimit { // otherwise a small blob would fail only in Commit
+	// The device recently ran out of space. Check now, or a small blob would fail only in Commit.
+	if d.refused.Load() > 0 && ref.Size <= d.opts.SmallLimit {
 		if err := d.checkSpace(ref.Size+pageSize, d.keepFor(kindBlob)); err != nil {
 			return nil, err
 		}
@@ -152,6 +154,7 @@ func (d *Device) newWriter(h header) (*Writer, error) {
 	}
 	var err error
 	w.seg, w.off, err = d.reserve(&d.lanes[large], w.region, d.keepFor(h.kind), func(s *segment, off int64) error {
+		// The header holds the segment's nonce, which is known only now.
 		w.head.nonce = s.rec.nonce
 		w.head.encode(w.buf.p)
 		if _, err := s.grow.file.WriteAt(w.buf.p[:w.n], off); err != nil {
@@ -297,6 +300,7 @@ func (w *Writer) finish(ctx context.Context) (*entry, error) {
 		keep := w.d.keepFor(w.head.kind)
 		w.seg, w.off, err = w.d.reserve(&w.d.lanes[small], w.region, keep, func(s *segment, off int64) error {
 			w.head.nonce = s.rec.nonce
+			// Use the copy of the back reference that newWriter encoded into the buffer.
 			w.head.owner = blobref.BackRef(w.buf.p[headerSize:w.head.len()])
 			w.head.encode(w.buf.p)
 			w.endRegion()
@@ -350,6 +354,7 @@ func (w *Writer) release() {
 	}
 	w.d.bufs.put(w.buf)
 	w.buf = nil
+	// A compaction's copy never claimed the name.
 	if w.move == nil {
 		w.d.unclaim(w.head.name())
 	}

@@ -45,6 +45,7 @@ func CapacityOf(rg *ring.Ring, devices []DeviceUsage) (c Capacity) {
 		return c
 	}
 	// Without a failure domain for each fragment, uploads get replicas.
+	// Each byte of an object takes width/data bytes of disk.
 	devicesOf, data, width := rg.Devices, 1.0, float64(min(rg.Width(), len(free)))
 	if code := rg.Code(); !code.IsZero() && len(domains) >= code.Width() {
 		devicesOf, data, width = rg.FragmentDevices, float64(code.Data), float64(code.Width())
@@ -58,6 +59,7 @@ func CapacityOf(rg *ring.Ring, devices []DeviceUsage) (c Capacity) {
 	available := float64(c.Free) * data / width // the share of a missing device goes to the others
 	for id, bytes := range free {
 		if n := slots[id]; n > 0 {
+			// The device holds 1/data of each object in n of the partitions.
 			available = min(available, float64(bytes)*data*float64(rg.Partitions())/n)
 		}
 	}

@@ -35,6 +35,7 @@ func (w *Writer) commitAll(ctx context.Context) error {
 	c := &commitment{w: w, decided: make(chan struct{}), settled: make(chan struct{}), pending: len(w.replicas)}
 	// The remaining replicas are committed even if the request ends.
 	rest := context.WithoutCancel(ctx)
+	// With a fanout, each replica already has a goroutine.
 	if w.fan != nil {
 		w.fan.commit(rest, c.finish)
 	} else {
@@ -52,6 +53,7 @@ func (w *Writer) commitAll(ctx context.Context) error {
 	case <-ctx.Done():
 		c.giveUp(undecided)
 	}
+	// A quorum of erasure-coded fragments has no redundancy yet, so such a write needs one more step.
 	if err := c.result(ctx); err != nil || !w.encodes() {
 		return err
 	}
@@ -96,6 +98,7 @@ func (c *commitment) finish(r *replica) {
 			c.state = lost
 		}
 	}
+	// Close settled exactly once: at the first success beyond the quorum, or at the end if there is none.
 	if extra := len(c.durable) - c.w.quorum; extra == 1 && r.err == nil || extra < 1 && c.pending == 0 {
 		close(c.settled)
 	}

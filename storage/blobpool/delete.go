@@ -67,8 +67,8 @@ func (p *Pool) Delete(ctx context.Context, refs ...blobref.Ref) error {
 }
 
 // DeleteSurplus calls Device.DeleteSurplus for replicas and fragments that other devices make unnecessary. Unlike a
-// direct call, it is safe for concurrent readers: a reader may have checked the other devices too early, and then
-// searches again.
+// direct call, it is safe for concurrent readers: one that checked the new device before the copy arrived, and this
+// device after the deletion, sees that p.moves has changed and searches again.
 func (p *Pool) DeleteSurplus(ctx context.Context, id blobref.DeviceID, ringVersion uint64, refs ...blobref.Ref) error {
 	dev, release, ok := p.Acquire(id)
 	if !ok {

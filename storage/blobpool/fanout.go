@@ -140,6 +140,7 @@ func (f *fanout) write(b []byte) error {
 			f.short = f.w.p.fanouts.Load() > maxWhole
 			f.grow(data)
 		}
+		// The next n bytes belong at offset at of data fragment index. A replica counts as a single fragment.
 		index, at, n := 0, f.taken, int64(len(b))
 		if !f.code.IsZero() {
 			index, at, n = erasure.Locate(stored, f.taken)
@@ -174,6 +175,7 @@ func (f *fanout) drop() {
 // encode pads the data chunks to equal length and computes the parity chunks.
 func (f *fanout) encode() error {
 	f.grow(f.width())
+	// The first data chunk is the longest.
 	fragments, n := make([][]byte, f.width()), f.cur[0].n
 	for i, c := range f.cur {
 		if i < int(f.code.Data) {
@@ -198,6 +200,7 @@ func (f *fanout) flush() error {
 		}
 	}
 	for _, l := range f.lanes {
+		// Without encoding there is one chunk, which all lanes share.
 		c := f.cur[int(l.r.ref.Fragment.Index)%len(f.cur)]
 		c.users.Add(1)
 		if l.stalled || l.failed.Load() || !f.send(l, c) {

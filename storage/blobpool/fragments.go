@@ -18,6 +18,8 @@ func (w *Writer) startFragments(ctx context.Context, v *view) bool {
 	p := w.ref.Partition
 	ids := slices.Clone(v.ring.FragmentDevices(p))
 	if most := w.p.cfg.MaxFragments; most > 0 && int(w.p.fanouts.Load()) >= most {
+		// Too many fragments are in flight. Reporting one device as skipped brings the blob to the replicator's
+		// attention.
 		w.skipped = ids[:min(len(ids), 1)]
 		return false
 	}
@@ -29,6 +31,7 @@ func (w *Writer) startFragments(ctx context.Context, v *view) bool {
 		if takes(id) {
 			continue
 		}
+		// Clear the slot, so that Fits allows a handoff in the same failure domain.
 		ids[i], skipped = 0, append(skipped, id)
 		all := append(slices.Collect(v.ring.Handoffs(p)), v.ring.Devices(p)...)
 		handoff := slices.IndexFunc(all, func(id blobref.DeviceID) bool {
@@ -45,6 +48,7 @@ func (w *Writer) startFragments(ctx context.Context, v *view) bool {
 	// The write can continue as long as enough fragments remain to read the blob. Acknowledging it takes one more: see
 	// ensureRedundancy.
 	w.view, w.skipped, w.quorum = v, skipped, int(v.ring.Code().Data)
+	// ids is empty if the ring assigns no fragment devices.
 	return len(ids) > 0
 }
 
@@ -68,6 +72,7 @@ func (w *Writer) ensureRedundancy(ctx context.Context, c *commitment) error {
 	if len(durable) > w.quorum {
 		return nil
 	}
+	// false forces full replicas.
 	replicas, err := w.p.create(ctx, w.ref, w.owner, false)
 	if err == nil {
 		defer replicas.Abort()
@@ -77,6 +82,7 @@ func (w *Writer) ensureRedundancy(ctx context.Context, c *commitment) error {
 		err = replicas.Commit(ctx)
 	}
 	if err != nil {
+		// Revoke the successful commit, which deletes the fragments.
 		c.giveUp(won)
 		return fmt.Errorf("replicas instead of a missing fragment: %w", err)
 	}

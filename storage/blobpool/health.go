@@ -67,9 +67,11 @@ func (d *device) release() {
 
 // retire refuses new uses and waits until all current ones have ended.
 func (d *device) retire(ctx context.Context) error {
+	// Take a use, so that the release below closes idle if there are no other users.
 	d.uses.Add(1)
 	d.retired.Store(true)
 	d.release()
+	// Prefer success if the device is idle and ctx is also done.
 	select {
 	case <-d.idle:
 		return nil
@@ -169,6 +171,7 @@ func (p *Pool) Usage() []DeviceUsage {
 	v := p.view.Load()
 	var us []DeviceUsage
 	next := 0
+	// attached appends the devices from next up to below, which are attached but not in the ring.
 	attached := func(below int) {
 		for ; next < min(below, len(v.devices)); next++ {
 			if d := v.devices[next]; d != nil {

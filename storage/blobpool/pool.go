@@ -135,6 +135,7 @@ func (v *view) attach(d *device) {
 	}
 	v.devices[d.id] = d
 	if d.local != nil {
+		// The device must refuse deletions that were decided with an older ring.
 		d.local.Fence(v.ring.Version())
 	}
 }
@@ -152,6 +153,7 @@ func (p *Pool) change(f func(v *view)) {
 func (p *Pool) publish(v *view) {
 	for _, d := range v.devices {
 		if d != nil && d.local != nil {
+			// With no device to fail over to, calls wait for a hung disk instead of timing out.
 			d.local.SetOnlyDevice(len(v.ring.All()) == 1)
 		}
 	}

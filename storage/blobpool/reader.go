@@ -40,6 +40,7 @@ func (p *Pool) OpenRange(ctx context.Context, ref blobref.Ref, off, n int64) (*R
 	r := &Reader{p: p, ref: ref, off: off, n: n}
 	p.clientBytes.Add(n)
 	if v := p.view.Load(); n > 0 && !CodeOf(v.ring, ref).IsZero() {
+		// A full device can still be read.
 		healthy := func(l Location) bool { return v.device(l.Device).health() <= Full }
 		if fragments := v.byCost(Placement(v.ring, ref)).Filter(healthy); fragments.Readable() {
 			r.decode(v, fragments)
@@ -128,6 +129,7 @@ func (r *Reader) ReadAt(b []byte, off int64) (int, error) {
 			}
 		}
 		n, err := r.cur.ReadAt(b, off)
+		// A negative offset is the caller's error, not the replica's.
 		if err == nil || err == io.EOF || off < 0 {
 			return n, err
 		}

@@ -37,6 +37,7 @@ func (p *Pool) Owner(ctx context.Context, from Locations) (blobref.BackRef, erro
 func (p *Pool) Sources(from, to Locations) (sources Locations) {
 	from = p.view.Load().byCost(from)
 	for _, l := range to {
+		// Prefer an identical copy, then locations with the same code, then any.
 		read := from.WithCode(l.Ref.Fragment.Code)
 		if same := from.Filter(func(o Location) bool { return o.Ref == l.Ref }); same != nil {
 			read = same[:1]
@@ -58,6 +59,7 @@ func (p *Pool) Sources(from, to Locations) (sources Locations) {
 func (p *Pool) Rebuild(ctx context.Context, from, to Locations) (done Locations, err error) {
 	v := p.view.Load()
 	from = v.byCost(from)
+	// Try the locations that will be read anyway first.
 	owner, err := p.Owner(ctx, slices.Concat(p.Sources(from, to), from))
 	if err != nil {
 		return nil, err
@@ -134,6 +136,7 @@ func (p *Pool) writeTo(
 	}
 	w.fan.commit(ctx, func(r *replica) {
 		p.recordError(r.d, r.err)
+		// Abort does nothing after a commit.
 		r.w.Abort()
 		r.done()
 	})

@@ -16,6 +16,8 @@ import (
 func (r *Reader) next(ctx context.Context) error {
 	for {
 		moves, v := r.p.moves.Load(), r.p.view.Load()
+		// A replicated blob is usually on its primaries, the devices that the ring assigns, so try those before
+		// searching.
 		if CodeOf(v.ring, r.ref).IsZero() && r.tryPrimaries(ctx, v) || r.search(ctx, v) {
 			return nil
 		}
@@ -68,6 +70,7 @@ func (v *view) byCost(ls Locations) Locations {
 	ls = ls.Filter(func(l Location) bool { return v.device(l.Device) != nil })
 	cost := func(l Location) int {
 		d := v.device(l.Device)
+		// A full device reads as well as a healthy one.
 		cost := int(max(d.health(), Full))<<9 | int(l.Ref.Fragment.Index)
 		if d.remote != nil {
 			cost |= 1 << 8
@@ -182,6 +185,7 @@ func (r *Reader) fault(d *device, ref blobref.Ref, err error) {
 			r.p.report(Damage{ref, d.id, err})
 		}
 	}
+	// Record only replicas here; use records fragments.
 	if ref == r.ref {
 		r.tried = append(r.tried, Location{d.id, ref})
 	}

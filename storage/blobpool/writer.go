@@ -92,6 +92,7 @@ func (w *Writer) start(ctx context.Context, v *view) error {
 	}
 	w.view, w.quorum = v, v.ring.Quorum()
 	var errs []error
+	// With last set, try also accepts full and suspect devices, as a last resort.
 	try := func(id blobref.DeviceID, last bool) {
 		d := v.device(id)
 		switch {
@@ -188,6 +189,7 @@ func (w *Writer) failure(ctx context.Context, n int, errs []error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	// Report ErrNoSpace only if every failure was for lack of space.
 	class := ErrNoSpace
 	for _, err := range errs {
 		if !errors.Is(err, blob.ErrNoSpace) {

@@ -45,9 +45,12 @@ func support(samples []Sample, wall time.Time) (witnesses int, confirmed bool) {
 func (g *Guard) compare(samples []Sample, others int) {
 	own, majority := g.sample(), (others+1)/2+1
 	witnesses, confirmed := support(samples, own.Wall)
+	// shared means that a majority, including this node, agrees with the local clock.
 	shared := 1+witnesses >= majority
+	// The operator's confirmation lapses once the clock jumps or a majority agrees.
 	g.confirmed = g.confirmed && !own.Jumped && !shared
 	confirmed = confirmed || g.confirmed
+	// A winner is a peer whose clock has a majority, or is confirmed while ours is not.
 	winner := slices.IndexFunc(samples, func(s Sample) bool {
 		n, _ := support(samples, s.Wall)
 		return !s.Jumped && (n >= majority || s.Confirmed && !confirmed)
@@ -61,6 +64,7 @@ func (g *Guard) compare(samples []Sample, others int) {
 	case winner >= 0:
 		g.verdict, g.confirmed = ErrOutvoted, false
 		g.correct(samples[winner].Wall)
+	// Nobody has a majority, but a peer disagrees or this clock was outvoted before.
 	case witnesses < len(samples) || errors.Is(g.verdict, ErrOutvoted):
 		g.verdict = ErrDisputed
 	}

@@ -101,6 +101,7 @@ func (g *Guard) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
+		// Each check calls every other node, so larger clusters check less often.
 		case <-time.After(pause * time.Duration(1+others/16)):
 		}
 	}
@@ -118,6 +119,7 @@ func (g *Guard) Time() kv.Time {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	wall, steady, ahead := g.read()
+	// Earliest and Latest bound the true time. They start at the wall clock.
 	t := kv.TrustedTime(wall)
 	t.Untrusted, t.Corrected = g.verdict, g.corrected
 	switch {
@@ -132,6 +134,7 @@ func (g *Guard) Time() kv.Time {
 		t.Untrusted = ErrJumped
 	}
 	if t.Untrusted != nil {
+		// A zero Earliest keeps anything from expiring.
 		t.Earliest, t.Lagging = time.Time{}, g.lagging
 	}
 	return t
@@ -183,11 +186,13 @@ func (g *Guard) Check(ctx context.Context) int {
 func (g *Guard) advance() {
 	now := readUptime(g.cfg.Machine)
 	passed := now.monotonic - g.checked.monotonic
+	// The boot clock counts suspended time, and the monotonic clock does not.
 	if asleep := now.sinceBoot - g.checked.sinceBoot - passed; noise < asleep && asleep <= MaxDowntime {
 		g.origin = g.origin.Add(asleep)
 	}
 	g.checked = now
 	switch wall, _, ahead := g.read(); {
+	// The steady time omits a downtime that looked implausible at startup. The wall clock now gives a plausible one.
 	case g.lagging && plausibleStop(ahead):
 		g.correct(wall)
 	case ahead.Abs() <= Tolerance:

@@ -38,6 +38,7 @@ func (g *Guard) load(ctx context.Context) error {
 	}
 	g.checked = readUptime(g.cfg.Machine)
 	wall, monotonic := g.cfg.Machine.Clocks()
+	// There is no record, so this is the first start.
 	if last.Steady.IsZero() {
 		last = record{Wall: wall, Steady: wall}
 	}
@@ -47,6 +48,7 @@ func (g *Guard) load(ctx context.Context) error {
 	}
 	g.confirmed, g.lagging = last.Confirmed, last.Lagging
 	if !plausibleStop(stop) {
+		// Do not count the downtime. The steady time then lags behind the real time.
 		stop, g.lagging = 0, true
 	}
 	g.origin, g.opened = last.Steady.Add(stop-monotonic), monotonic
@@ -94,6 +96,7 @@ func (g *Guard) save(ctx context.Context) error {
 	b.Put(g.row(), data)
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
+	// The commit may use reserved space, so that it works on a nearly full disk.
 	if _, err = g.cfg.Store.Commit(kv.WithReserve(ctx, kv.ReserveAll), kv.Control, &b); err == nil {
 		g.saved = r
 	}

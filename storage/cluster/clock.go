@@ -46,6 +46,7 @@ func (s *Store) Time() kv.Time {
 	}
 	t := kv.TrustedTime(time.Now())
 	if !s.Standalone() {
+		// A zero Earliest keeps anything from expiring.
 		t.Untrusted, t.Earliest = clock.ErrNotCompared, time.Time{}
 	}
 	return t

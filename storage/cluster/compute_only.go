@@ -36,6 +36,7 @@ func (n *Node) startRemote(seeds []string) {
 // Up reports whether a node responds. Compute-only nodes do not ping each other, so they learn each other's state from
 // the node that serves them the metadata store.
 func (n *Node) Up(id string) bool {
+	// Only a compute-only node has a remote store.
 	if r := n.store.remote.Load(); r != nil && id != n.ID() {
 		if m := n.Roster().Find(id); m == nil && n.Roster().partial {
 			return !r.Silent(id)
@@ -74,6 +75,7 @@ func (n *Node) serveServers(_ context.Context, _ *peer.Conn, request []byte) ([]
 	n.refreshing.Lock()
 	defer n.refreshing.Unlock()
 	if told.Revision > n.revision {
+		// Replace the current storage nodes, but keep the compute-only and removed ones.
 		known := slices.DeleteFunc(slices.Clone(n.Roster().Nodes), func(m NodeInfo) bool {
 			return !m.ComputeOnly && m.State != Removed
 		})
@@ -153,6 +155,7 @@ func (r *Roster) pings(self NodeInfo) map[string]peer.Pings {
 	by := make(map[string]peer.Pings)
 	for _, m := range r.Nodes {
 		switch {
+		// Restricted nodes, which have a roster row of their own, are not pinged.
 		case r.HasOwnRow(m):
 		case m.ComputeOnly && self.ComputeOnly:
 			by[m.ID] = peer.WhileUsed

@@ -41,6 +41,7 @@ func (d *Delegation) commit(ctx context.Context, s *Store, b *kv.Batch) (result 
 	if err := kv.CheckCommit(ctx, b); err != nil {
 		return result, err
 	}
+	// joint combines this batch with others in one commit. It is nil until the node serves a cluster.
 	if joint := s.joint.Load(); joint != nil && s.checkVersion() == nil {
 		result, err = (*joint)(ctx, b)
 	} else {

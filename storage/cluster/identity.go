@@ -36,6 +36,7 @@ func (i *Identity) PublicKey() peer.PublicKey {
 
 func (m *NodeInfo) trusted() peer.Trusted {
 	return peer.Trusted{
+		// Stores marks a storage node.
 		Key: m.Key, Stores: !m.ComputeOnly, Removed: m.State == Removed, Restricted: m.Restricted, Address: m.Address,
 	}
 }
@@ -47,6 +48,7 @@ func (r *Roster) Trust() peer.Trust {
 	}
 	for _, m := range r.Nodes {
 		known := m.trusted()
+		// Restricted nodes, which have a roster row of their own, are contacted only when needed.
 		known.OnDemand = r.HasOwnRow(m)
 		t.Nodes[m.ID], t.KeysOnly = known, t.KeysOnly || !m.Key.IsZero()
 	}

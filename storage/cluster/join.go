@@ -118,12 +118,14 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	if !m.ComputeOnly || !n.Roster().Large() {
 		defer n.Refresh()
 	}
+	// concerned selects the roster rows that this request needs, so that not all are read.
 	concerned := func(s *rosterRows) {
 		s.readRelated(*m)
 		if a.Secret != nil {
 			s.readInvitation(invitation{Hash: hashOf(a.Secret)}.row())
 		}
 	}
+	// A caller that has authenticated as m is already a member.
 	if c.NodeID() == m.ID && a.Started {
 		return nil, changePart(ctx, n.store, concerned, func(r *Roster) error { return r.activate(*m, false) })
 	} else if c.NodeID() == m.ID {
@@ -145,6 +147,7 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		return nil, fmt.Errorf("%w: the cluster cannot reach this node; check --cluster-address and the firewall: %w",
 			ErrRefused, err)
 	}
+	// bootstrap turns a standalone server into a cluster, and otherwise changes nothing.
 	if err := errors.Join(probe.Close(), n.bootstrap()); err != nil {
 		return nil, err
 	}
@@ -177,6 +180,7 @@ func (n *Node) admit(r *Roster, a *joinRequest) error {
 	switch have := r.Find(a.Node.ID); {
 	case at < 0:
 		return fmt.Errorf("%w: the token has expired, was revoked or is not known; create a new one", ErrRefused)
+	// A token may be reused only by the same node, with the same key, while it is still joining.
 	case r.Invitations[at].UsedBy != "" && r.Invitations[at].UsedBy != a.Node.ID,
 		have != nil && (have.State != Joining || !have.Key.IsZero() && have.Key != a.Node.Key):
 		return fmt.Errorf("%w: the token was used already; create one for each node", ErrRefused)

@@ -42,6 +42,7 @@ func (n *Node) serveSilent(context.Context, *peer.Conn, []byte) ([]byte, error) 
 func (n *Node) watchLiveness() {
 	var suspects map[string]*suspect
 	for peer.Sleep(n.lifetime, peer.UntilTick(n.cfg.Election)) {
+		// Restricted nodes come last in the roster, so this tests whether there are any.
 		if r := n.Roster(); len(r.Nodes) == 0 || !r.HasOwnRow(r.Nodes[len(r.Nodes)-1]) {
 			continue
 		}
@@ -56,6 +57,8 @@ func (n *Node) watchLiveness() {
 		suspects = n.probeSuspects(suspects)
 		var silent []string
 		for id, s := range suspects {
+			// A node that is not calling is silent if its probe failed or, on the leader, it has gone unheard for too
+			// long.
 			if n.Calling(id) || !s.silent &&
 				(leader != n.ID() || time.Since(s.heard) < maxSilentTimeouts*n.cfg.Election) {
 				continue
@@ -98,6 +101,7 @@ func (n *Node) probeSuspects(before map[string]*suspect) map[string]*suspect {
 	for _, s := range due[:min(len(due), maxProbes)] {
 		probes.Go(func() { // the node may not know where to call
 			_, err := n.CallAt(n.lifetime, s.node.ID, s.node.Address, methodServers, n.serversRequest())
+			// An error response still proves that the node is alive.
 			_, refused := errors.AsType[peer.RemoteError](err)
 			if s.probed, s.silent = time.Now(), err != nil && !refused; !s.silent {
 				s.heard = s.probed

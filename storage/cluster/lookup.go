@@ -96,6 +96,7 @@ func (n *Node) resolve(ctx context.Context, id string) {
 func (r *Roster) Excerpt(keep func(id string) bool) *Roster {
 	part := &Roster{Version: r.Version, partial: true, index: r.index}
 	for _, m := range r.Nodes {
+		// The nodes without a row of their own form the common part.
 		if !r.HasOwnRow(m) || keep(m.ID) {
 			part.Nodes = append(part.Nodes, m)
 		}

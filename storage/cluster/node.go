@@ -95,6 +95,7 @@ func Listen(store *Store, cfg Config) (*Node, error) {
 }
 
 func newNode(store *Store, cfg Config, p *peer.Node) *Node {
+	// Restricted nodes receive all of this package's rows except the per-node roster rows.
 	cfg.Shares = slices.Concat(cfg.Shares, share.Withheld(hostRows), share.Broadcast(RowPrefix))
 	n := &Node{Node: p, cfg: cfg, store: store, moved: make(map[string]move), lookingUp: make(chan struct{}, 1)}
 	n.roster.Store(new(Roster))
@@ -268,6 +269,7 @@ func (n *Node) start() error {
 		for peer.Sleep(n.lifetime, peer.UntilTick(250*time.Millisecond)) {
 			n.store.setCoordinator(engine.Leads(kv.Control))
 			n.Refresh()
+			// The router sends restricted nodes their shares, and is needed only if there are compute-only nodes.
 			if slices.ContainsFunc(n.Roster().Nodes, func(m NodeInfo) bool { return m.ComputeOnly }) {
 				router.Need() // so that this node is ready when another fails
 			}
@@ -278,6 +280,7 @@ func (n *Node) start() error {
 			}
 		}
 	})
+	// These tasks run only while this node leads the control shard.
 	n.tasks.Go(func() { n.store.Coordinate(n.lifetime, n.watchVersions) })
 	n.tasks.Go(func() { n.store.Coordinate(n.lifetime, n.watchWorkers) })
 	return nil
@@ -324,6 +327,7 @@ func (n *Node) adopt(r *Roster) {
 	n.store.observeVersion(r.Version)
 	addresses, removed := make(map[string]string), []string(nil)
 	for _, m := range r.Nodes {
+		// Restricted nodes have rows of their own. The transport learns of them through updateTrust.
 		if m.State == Removed && !r.HasOwnRow(m) {
 			removed = append(removed, m.ID)
 		} else if !r.HasOwnRow(m) {

@@ -37,6 +37,7 @@ func (n *Node) saveRoster(r *Roster) {
 	if n.cfg.Disk == nil {
 		return
 	}
+	// Omit the restricted (compute-only) nodes, except this one.
 	r = r.Excerpt(func(id string) bool { return id == n.ID() })
 	if old := n.cfg.Disk.SavedRoster(); old != nil && old.Version == r.Version && slices.Equal(old.Nodes, r.Nodes) {
 		return

@@ -92,6 +92,7 @@ func (n *Node) tryServers(ctx context.Context, try func(server string, alone boo
 // activateRestricted is Activate for a node that may not write the roster.
 func (n *Node) activateRestricted(ctx context.Context) error {
 	self := n.cfg.Self
+	// Skip the call if the roster is already up to date.
 	if m := n.Roster().Find(self.ID); m != nil && m.State != Joining && m.Restricted && m.Host == self.Host &&
 		m.Address == self.Address {
 		return nil

@@ -77,7 +77,7 @@ type Roster struct {
 	storageNodes []NodeInfo
 }
 
-// freeze precomputes lookups, so that Find by ID, Storing and Size take constant time.
+// freeze precomputes lookups, so that Find by ID, StorageNodes and Size take constant time.
 func (r *Roster) freeze() {
 	if r.byID != nil {
 		return
@@ -167,6 +167,7 @@ func (r *Roster) roles() (all []replicated.NodeInfo) {
 		case Removed:
 			role = replicated.Leaving
 		}
+		// A node without a zone uses its host as its failure domain.
 		host := m.Address[:max(0, strings.LastIndexByte(m.Address, ':'))]
 		all = append(all, replicated.NodeInfo{ID: m.ID, Zone: cmp.Or(m.Zone, host), Role: role})
 	}
@@ -194,6 +195,7 @@ func (r *Roster) put(m NodeInfo) error {
 	if err := r.CheckCapacity(m.ComputeOnly); err != nil {
 		return err
 	}
+	// The loop assigns each candidate to m.Name.
 	for _, m.Name = range m.possibleNames() {
 		if r.Find(m.Name) == nil {
 			r.Nodes = append(r.Nodes, m)

@@ -51,7 +51,8 @@ func (i invitation) row() string {
 
 // rosterRows holds the roster rows that have been read.
 type rosterRows struct {
-	view      kv.View
+	view kv.View
+	// err accumulates read errors, which readStored checks at the end.
 	err       error
 	revisions map[string]kv.Index // revisions of the rows that were read by get; 0 for absent ones
 
@@ -60,7 +61,8 @@ type rosterRows struct {
 	aliases     map[string]string
 	invitations map[string]invitation // keyed by row
 	hostCount   int64
-	whole       bool
+	// whole is set if hosts holds every restricted node.
+	whole bool
 }
 
 // readStored reads the common part, and the rows that the callback more reads.
@@ -80,6 +82,7 @@ func readStored(ctx context.Context, store kv.Store, more func(*rosterRows)) (*r
 			if count := s.get(hostCountRow); count != nil && s.err == nil {
 				s.hostCount, s.err = kv.DecodeCounter(count)
 			}
+			// Only the revision is needed; see write.
 			s.get(hostsChangedRow)
 			more(s)
 		}
@@ -178,6 +181,7 @@ func (s *rosterRows) readRelated(m NodeInfo) {
 // roster assembles a new Roster from the rows read so far.
 func (s *rosterRows) roster() *Roster {
 	r := s.common
+	// unread counts the current restricted nodes that are missing from r.Nodes.
 	r.partial, r.unread = !s.whole, int(s.hostCount)
 	r.Nodes = append(make([]NodeInfo, 0, len(r.Nodes)+len(s.hosts)), r.Nodes...)
 	type place struct {
@@ -233,6 +237,7 @@ func putJSON(b *kv.Batch, row string, value any) {
 // write adds to b the changes in r, on the condition that the rows read are unchanged.
 func (s *rosterRows) write(r *Roster, b *kv.Batch) {
 	r.Version = max(r.Version, s.common.Version)
+	// joint means that the caller commits operations of its own with the roster.
 	raised, joint := r.Version > s.common.Version, len(b.Ops) > 0
 	oldRoster, oldCompute := s.roster().commonRows()
 	roster, compute := r.commonRows()
@@ -253,6 +258,7 @@ func (s *rosterRows) write(r *Roster, b *kv.Batch) {
 			putJSON(b, i.row(), i)
 		}
 	}
+	// Every invitation was removed, so one range deletion suffices.
 	if s.whole && len(gone) > 0 && len(r.Invitations) == 0 {
 		b.DeleteRange([]byte(invitationPrefix), []byte(invitationPrefix+"\xff"))
 		clear(gone)
@@ -260,6 +266,7 @@ func (s *rosterRows) write(r *Roster, b *kv.Batch) {
 	for row := range gone {
 		b.Delete([]byte(row))
 	}
+	// Require each row that was read to be unchanged, except for the empty cases below.
 	for row, revision := range s.revisions {
 		switch {
 		case row == IndexRow:
@@ -283,6 +290,7 @@ func (s *rosterRows) writeHosts(r *Roster, b *kv.Batch) (announce bool) {
 		putJSON(b, hostPrefix+m.ID, hostRecord{NodeInfo: m, Order: cmp.Or(old.Order, now+int64(i))})
 		added += int64(m.count() - old.count())
 		announce = announce || had && m.trusted() != old.trusted()
+		// The node is new or has moved. Drop its old address unless another node has taken it.
 		if m.Address != old.Address && m.State != Removed {
 			aliases[m.Name], aliases[m.Address] = m.ID, m.ID
 			if s.aliases[old.Address] == m.ID && aliases[old.Address] == "" {
@@ -294,6 +302,7 @@ func (s *rosterRows) writeHosts(r *Roster, b *kv.Batch) (announce bool) {
 		b.Put([]byte(aliasPrefix+alias), []byte(id))
 	}
 	if added > 0 {
+		// Enforce the node limit without conflicting with concurrent admissions.
 		b.IfCounterAtMost([]byte(hostCountRow), max(s.hostCount, MaxComputeOnly-added))
 	}
 	if len(b.Ops) > ops {

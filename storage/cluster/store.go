@@ -107,6 +107,7 @@ func (s *Store) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Res
 	if extend := s.journal.Load(); shard == kv.Control && extend != nil {
 		b = (*extend)(b)
 	}
+	// A commit made under a Delegation takes that path instead of this node's guard.
 	if d, ok := ctx.Value(delegationKey{}).(*Delegation); ok && shard == kv.Control {
 		return d.commit(ctx, s, b)
 	}
@@ -152,6 +153,7 @@ func (s *Store) Share() kv.Share { return kv.ShareOf(s.current()) }
 
 // Shards implements kv.Store.
 func (s *Store) Shards() int {
+	// A compute-only node may have no local store.
 	if s.Store == nil {
 		return local.Default("").Shards
 	}
@@ -224,6 +226,7 @@ func (s *Store) awaitCaches(ctx context.Context, index kv.Index, timeout time.Du
 			runtime.Gosched() // as a rule the cache is only waiting for a thread
 		}
 		for pause := 50 * time.Microsecond; sub.Applied() < index; pause += pause / 2 {
+			// Pauses grow by half, so those so far add up to about twice the next one.
 			if pause > timeout/3 || !peer.Sleep(ctx, pause) {
 				return false
 			}
@@ -255,6 +258,7 @@ func (s *Store) Coordinate(ctx context.Context, work func(context.Context)) {
 // Coordinates implements kv.Shared.
 func (s *Store) Coordinates(ctx context.Context) bool {
 	e := s.Engine()
+	// Leadership may be lost during CatchUp, so check it again.
 	return s.Standalone() || e != nil && e.Leads(kv.Control) && s.CatchUp(ctx) == nil && e.Leads(kv.Control)
 }
 

@@ -86,6 +86,7 @@ func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) 
 		for range tokenAttempts {
 			row := invitation{Hash: hashOf(t.secret)}.row()
 			s.readInvitation(row)
+			// An absent row yields the zero invitation, which counts as expired.
 			if taken = !s.invitations[row].expired(); !taken {
 				return
 			}
@@ -100,6 +101,7 @@ func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) 
 		i := invitation{Hash: hashOf(t.secret), Expires: time.Now().Add(valid).UTC()}
 		i.Created, i.ownRow = time.Now().UTC(), true
 		r.Invitations = append(r.Invitations, i)
+		// Choose the nodes that the joiner will contact: active storage nodes, this one first.
 		nodes := slices.DeleteFunc(r.StorageNodes(), func(m NodeInfo) bool {
 			return m.ID == n.ID() || m.State != Active
 		})

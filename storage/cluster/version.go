@@ -112,6 +112,7 @@ func (n *Node) raiseVersion(ctx context.Context) error {
 	err := ChangeRoster(ctx, n.store, func(r *Roster) error {
 		lowest = n.store.binaryVersion
 		for _, m := range r.Current() {
+			// If the loop fails here, the next attempt asks this node first.
 			n.laggard = m.ID
 			v, err := n.fetchVersion(ctx, m.ID)
 			if err != nil {

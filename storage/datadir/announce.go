@@ -25,6 +25,7 @@ func announcement(path string) *net.UnixAddr {
 	return &net.UnixAddr{Net: "unix", Name: fmt.Sprintf("@aureole/%x", sha256.Sum256([]byte(path)))}
 }
 
+// trusted reports whether the peer is root or this process's user. If so, it also sets a deadline on c.
 func trusted(c *net.UnixConn) bool {
 	user, err := platform.PeerUser(c)
 	return err == nil && (user == 0 || int(user) == os.Geteuid()) &&
@@ -37,6 +38,7 @@ func (d *Dir) announce() {
 		if d.admin == nil || len(d.disks) == 1 {
 			return
 		}
+		// This fails harmlessly if the socket is already open.
 		if l, err := net.ListenUnix("unix", announcement(k.path)); err == nil {
 			d.admin.serve(l, func(c net.Conn) {
 				if trusted(c.(*net.UnixConn)) {

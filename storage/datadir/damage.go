@@ -80,8 +80,10 @@ func (s *Store) setAside(path string, cause error) (err error) {
 		if len(inUse) != 1 { // the next start looks for an intact copy
 			return fmt.Errorf("%w: %w", ErrSetAside, cause)
 		}
+		// Translate path to the one mirror copy that is still in use.
 		store, path = inUse[0], inUse[0]+path[len(store):]
 	}
+	// Detach this copy from the mirror before changing it directly.
 	if err := mirrorfs.Isolate(store); err != nil {
 		return fmt.Errorf("set the damaged store aside: %w", err)
 	}

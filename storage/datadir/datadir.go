@@ -277,6 +277,7 @@ func (d *Dir) readManifest(l layout) error {
 		return fmt.Errorf("%s: %w: a restore into it was not finished; run aureole restore again", d.path, ErrForeign)
 	}
 	name := filepath.Join(d.path, "aureole.json")
+	// A damaged manifest is repaired from its copy only once the lock is held.
 	data, err := readWithCopy(name, d.lock != nil)
 	if errors.Is(err, fs.ErrNotExist) {
 		d.fresh = true

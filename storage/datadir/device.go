@@ -45,6 +45,7 @@ func readDevice(path string, repair bool) (Device, error) {
 func ClaimDevice(path string, want Device, mayCreate bool) error {
 	have, err := ReadDevice(path)
 	switch {
+	// No device yet: it may be created below.
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return err
@@ -76,6 +77,7 @@ func ClaimDevice(path string, want Device, mayCreate bool) error {
 // PrepareDevice checks that the data directory at path exists and can be written, and that it contains a device or can
 // become one. Call it before the device is added to the ring.
 func PrepareDevice(path string) error {
+	// If the directory already holds a device, err is nil and there is nothing to prepare.
 	if _, err := ReadDevice(path); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
 		return err
 	}

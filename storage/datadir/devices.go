@@ -78,6 +78,7 @@ func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, 
 			ds.labeled[id] = append(ds.labeled[id], k.path)
 		}
 	}
+	// Store directories are devices too, unless they are reserved for the metadata store.
 	ds.cfg.DataDirs = slices.DeleteFunc(slices.Concat(cfg.DataDirs, cfg.Store.cfg.StoreDirs), func(path string) bool {
 		return slices.Contains(cfg.Store.storeOnly, path)
 	})
@@ -94,6 +95,7 @@ func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, 
 		}
 	}
 	for _, path := range ds.cfg.DataDirs {
+		// After the first start, a failed disk does not prevent startup.
 		if dir.Started() && dir.faultAt(path) != nil {
 			continue
 		}
@@ -211,6 +213,7 @@ func (ds *Devices) prepareRing(ctx context.Context) error {
 		return nil
 	}
 	rg := ds.Manager.Ring()
+	// The overload is already set, and no interrupted start has left devices in the ring.
 	if rg.Overload() == ClusterOverload && ds.deviceAt(ds.cfg.DataDirs[0]) == nil {
 		return nil
 	}
@@ -237,12 +240,15 @@ func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.De
 			ds.openErrors.Delete(d.ID)
 		}
 	}()
+	// Another node's device is reached through cfg.Remote instead.
 	if d.Node != ds.dir.ID() {
 		return nil, nil
 	}
 	mayCreate := !ds.dir.Started() || d.Weight == 0
+	// The ring stores a device's directory path in Hint.
 	d.Hint = ds.pathOf(d)
 	ds.awaited.Delete(d.ID)
+	// labeled is nil once startup has finished.
 	if ds.labeled == nil && ds.dir.faultAt(d.Hint) != nil {
 		ds.dir.CheckDisks() // the operator may just have mounted the disk
 	}
@@ -254,6 +260,7 @@ func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.De
 		return nil, err
 	}
 	dir := DeviceDir(d.Hint)
+	// was is fs.ErrNotExist if OpenLocal is about to create the directory.
 	_, was := os.Stat(dir)
 	dev, err := blobpool.OpenLocal(ctx, blob.Options{
 		Dir: dir, Device: d.ID, OpenFiles: ds.cfg.OpenFiles, Logger: ds.cfg.Logger.With("part", "blob"),
@@ -263,6 +270,7 @@ func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.De
 		// The device could not be created. Leave the directory as it was, for another try.
 		err = errors.Join(err, os.RemoveAll(dir), UnclaimDevice(d.Hint))
 	}
+	// An existing device that is too full to open is retried later.
 	if !mayCreate && (errors.Is(err, blob.ErrNoSpace) || errors.Is(err, syscall.ENOSPC)) {
 		ds.awaited.Store(d.ID, nil)
 	}

@@ -84,6 +84,7 @@ func (k *disk) claim() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", k.path, err)
 	}
+	// Probe the disk with a throwaway write to the lock file.
 	err = errors.Join(writeAndSync(lock, make([]byte, 16<<10)), lock.Truncate(0))
 	if k.full = errors.Is(err, syscall.ENOSPC); err != nil && !k.full {
 		return errors.Join(err, lock.Close())
@@ -97,6 +98,7 @@ func (k *disk) claim() error {
 // check returns an error unless the directory belongs to the server with the given ID. A mount point without its disk
 // does not.
 func (k *disk) check(server string) error {
+	// Find the owner's ID (Region) in the device label, the store label or the manifest.
 	label, err := readDevice(k.path, false)
 	if err != nil {
 		if id, other := os.ReadFile(filepath.Join(k.path, storeLabel)); other == nil {
@@ -140,6 +142,7 @@ func (d *Dir) Paths() []string { return pathsOf(d.current()) }
 
 // faultAt returns why a directory of the server is not used; nil for any other path.
 func (d *Dir) faultAt(path string) (err error) {
+	// selectDisks serves only to iterate with d.mu held.
 	d.selectDisks(func(k *disk) bool {
 		if k.path == path {
 			err = k.fault
@@ -153,6 +156,7 @@ func (d *Dir) faultAt(path string) (err error) {
 // disk hangs and the server has others, Call returns mirrorfs.ErrHangs while f is still running.
 func (d *Dir) Call(path string, f func() error) error {
 	disks := d.selectDisks(func(k *disk) bool { return strings.HasPrefix(path+"/", k.path+"/") })
+	// Call f without a timeout if its disk is unknown, or is the only up-to-date one.
 	if len(disks) != 1 || slices.Equal(disks, d.current()) {
 		return f()
 	}
@@ -264,6 +268,7 @@ func (d *Dir) CheckDisks() {
 	working := d.working()
 	// A call that has hung may still write, so its disk stays out until the call returns.
 	disks := d.selectDisks(func(k *disk) bool { return slices.Contains(working, k) || k.calls.Load() == 0 })
+	// Probe each working disk with a small write, and try to lock each faulty one again.
 	for i, err := range onEach(disks, 1, func(k *disk) error {
 		if err := k.check(d.ID()); err != nil {
 			return err
@@ -303,6 +308,7 @@ func (d *Dir) setDisks(paths []string) error {
 		d.CheckDisks()
 	}
 	listed := slices.Compact(slices.Sorted(slices.Values(paths)))
+	// The manifest lists directories only if there are others besides d.path.
 	if len(listed) == 1 && listed[0] == d.path {
 		listed = nil
 	}
@@ -319,6 +325,7 @@ func (d *Dir) setDisks(paths []string) error {
 	}
 	d.saving.Lock()
 	defer d.saving.Unlock()
+	// Never drop the last up-to-date copy of the small files.
 	if len(slices.DeleteFunc(d.current(), leaves)) == 0 {
 		return nil
 	}

@@ -54,6 +54,7 @@ func runKeyCommand(ctx context.Context, command string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &message, time.Second
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	// The negative PID kills the whole process group, including the shell's children.
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	err := cmd.Run()
 	secret := bytes.TrimSpace(out.data)
@@ -116,6 +117,7 @@ func RunKeyCommand(ctx context.Context, paths []string, s KeySettings) (k KeyCom
 		return k, nil
 	}
 	variable := "AUREOLE_NEW_RECOVERY_PASSPHRASE"
+	// On first use there is no passphrase to verify, so the given one becomes the new one.
 	if old == nil {
 		if s.NewPassphrase == "" {
 			s.NewPassphrase, variable = s.Passphrase, "AUREOLE_RECOVERY_PASSPHRASE"
@@ -132,6 +134,7 @@ func RunKeyCommand(ctx context.Context, paths []string, s KeySettings) (k KeyCom
 	} else if !off || s.Passphrase == "" {
 		secret, err = runRecorded(ctx, home, old)
 	}
+	// The passphrase may stand in for the recorded command, but a new command must succeed.
 	if errors.Is(err, ErrKeyCommand) && old != nil && (off || cmp.Or(s.Command, old.Command) == old.Command) {
 		if s.Passphrase == "" {
 			return k, fmt.Errorf("%w. To start without the command, set AUREOLE_RECOVERY_PASSPHRASE", err)
@@ -184,6 +187,7 @@ func (d *Dir) UseKeyCommand(k KeyCommand) error {
 		return errors.New("a key command was set for the data directory during startup; start the server again")
 	}
 	d.secrets.Store(&to)
+	// The files are in plaintext and stay that way.
 	if k.key == nil {
 		return nil
 	}
@@ -199,6 +203,7 @@ func (d *Dir) UseKeyCommand(k KeyCommand) error {
 	if err := d.save(func(path string) error { return convert(path, from, to) }); err != nil || k.wrapping != nil {
 		return err
 	}
+	// The key command was turned off, and the files are now decrypted.
 	return d.update(func(m *Manifest) { m.Wrapping = nil })
 }
 

@@ -90,6 +90,7 @@ func (d *Dir) TakeDevice(path string, id uint16) error {
 // Retire turns the directories of a node into ones that have only a device. The identity, the keys and the metadata
 // store of the node are moved to the directory former-node in each.
 func (d *Dir) Retire() error {
+	// Retire the directory with the newest metadata store last.
 	paths := slices.DeleteFunc(pathsOf(d.working()), func(p string) bool { return p == d.storePath })
 	for _, path := range append(paths, d.storePath) {
 		if err := retire(path); err != nil {

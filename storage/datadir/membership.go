@@ -72,6 +72,7 @@ func (d *Dir) Join(m *Membership, masterKeys [][]byte, files map[string][]byte) 
 			if err != nil {
 				return err
 			}
+			// Write public files, such as the CA certificate, unencrypted.
 			if !slices.Contains(secretFiles(d.path), path) {
 				s = Secrets{}
 			}

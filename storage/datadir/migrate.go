@@ -19,6 +19,7 @@ type step struct {
 // current returns the layout of this version. To change the directory's layout, or to make older releases refuse what
 // it contains, increase schema and add a step.
 func current() layout {
+	// No step converts anything yet. Each only locks out older releases, and says what the directory may now hold.
 	nothing := func(string) error { return nil }
 	return layout{schema: 10, steps: []step{
 		{1, "may be that of a node", nothing},

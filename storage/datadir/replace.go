@@ -25,6 +25,7 @@ func (ds *Devices) own() []ring.Device {
 // store and the keys. A running server must call it every few seconds.
 func (ds *Devices) Reconcile(ctx context.Context) error {
 	for _, d := range ds.own() {
+		// awaited holds the devices that wait for their disks. Reopen keeps the entry if the disk is still not ready.
 		if _, waits := ds.awaited.Load(d.ID); waits && ds.dir.faultAt(d.Hint) == nil {
 			err := ds.Manager.Reopen(ctx, d.ID)
 			if _, waits = ds.awaited.Load(d.ID); err != nil && !waits {
@@ -93,6 +94,7 @@ func (ds *Devices) Replace(ctx context.Context, id blobref.DeviceID, path string
 	} else if err != nil {
 		return err
 	}
+	// Moving the device to another path would abandon the instance volumes at the old one.
 	if err := ds.checkNoInstances(id); err != nil && path != d.Hint {
 		return err
 	}

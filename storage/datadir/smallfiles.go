@@ -44,6 +44,7 @@ func readWithCopy(name string, repair bool) ([]byte, error) {
 	if cerr != nil || len(text) < line || !bytes.Equal(checksumLine(text[line:]), text[:line]) {
 		return data, err // an older version wrote the file, or the copy itself is damaged
 	}
+	// The checksum matches, so the copy is authoritative.
 	kept := text[line:]
 	if err == nil && bytes.Equal(data, kept) || !repair {
 		return kept, nil

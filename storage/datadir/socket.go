@@ -87,6 +87,7 @@ func (l *adminListener) Close() error {
 	for s := range l.sockets.Range {
 		sockets = append(sockets, s.(net.Listener))
 	}
+	// Close the sockets concurrently, with a timeout, since a disk may hang.
 	mirrorfs.Race(len(sockets), 0, func(i int) error { return sockets[i].Close() })
 	return nil
 }

@@ -79,6 +79,7 @@ func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
 	if errors.Is(err, local.ErrNewerFormat) {
 		return nil, fmt.Errorf("%w: %w", ErrNewerSchema, err)
 	} else if err != nil {
+		// If other nodes can replace a damaged store, rename it out of the way and return ErrSetAside.
 		return nil, cmp.Or(s.setAside(c.Dir, err), err)
 	}
 	s.KV = cluster.NewStore(state)
@@ -153,6 +154,7 @@ func (s *Store) logConfig(shards int, mustExist bool) local.Config {
 
 // OpenLog opens the store that holds a node's Raft logs. If empty is set, it removes an existing one first.
 func (s *Store) OpenLog(empty bool) (*local.Store, error) {
+	// After the first start the log must exist, unless it is being reset or was set aside as damaged.
 	c := s.logConfig(s.KV.Shards(), !empty && s.dir.Started() && !exists(s.dir.Log()+damagedSuffix))
 	c.FS = s.mirror
 	if empty {

@@ -43,6 +43,7 @@ func (d *Dir) storeDirs() []string {
 // NewestReplicas returns the directories whose copy of the metadata store is known to have all commits. The server must
 // be stopped.
 func NewestReplicas(dir *Dir) []string {
+	// Without an epoch file, the store is not mirrored.
 	if !exists(mirrorfs.EpochFile(dir.Store())) {
 		return []string{dir.Store()}
 	}
@@ -54,6 +55,7 @@ func (s *Store) openMirror(ctx context.Context, c local.Config) (err error) {
 	if err := s.findStoreDirs(); err != nil {
 		return err
 	}
+	// No working disk has the store, so report the failed disks, which may have it.
 	if c.MustExist && len(s.dir.working()) < len(s.dir.all()) && !exists(c.Dir) && mirrorfs.Epoch(c.Dir) == 0 {
 		return s.dir.withFaults(local.ErrEmpty)
 	}
@@ -103,7 +105,9 @@ func (s *Store) acceptOutdated(copies int) bool {
 		return true // had the missing copy continued alone, aloneFile on the other disks would say so
 	}
 	isNew := func(path string) bool { return !slices.Contains(pathsOf(d.all()), path) }
+	// With two disks, the operator gives up the missing one by asking for one replica or adding a directory.
 	declaredLost := len(d.all()) == 2 && (s.cfg.OneBodyReplica || slices.ContainsFunc(s.cfg.DataDirs, isNew))
+	// CanRefill means that other nodes can supply the missing commits.
 	if s.cfg.Replicas != 1 && !declaredLost && !s.SavedRoster().CanRefill(d.ID()) {
 		return false
 	}
@@ -120,6 +124,7 @@ func (s *Store) findStoreDirs() error {
 		known := d.selectDisks(func(k *disk) bool { return k.path == path })
 		switch {
 		case len(known) > 0:
+			// An existing label wins over the configuration: a device (nonzero ID) cannot become store-only.
 			named = known[0].storeOnly || named && known[0].label.ID == 0
 		case named:
 			if err := d.labelStoreDir(path); err != nil {
@@ -175,6 +180,7 @@ func (s *Store) place(devices []ring.Device) placement {
 		}
 	}
 	inUse, failed := s.paths(), s.mirror.Failures()
+	// Prefer devices that are staying, then those with a copy in use, then those whose copy has failed.
 	slices.SortStableFunc(p.candidates, func(a, b string) int {
 		return cmp.Or(prefer(!leaving[a], !leaving[b]), prefer(slices.Contains(inUse, a), slices.Contains(inUse, b)),
 			prefer(failed[StoreDir(a)] != nil, failed[StoreDir(b)] != nil))
@@ -235,6 +241,7 @@ func (s *Store) reconcile(ctx context.Context, own func() []ring.Device) error {
 	inUse := s.paths()
 	for _, k := range s.dir.working() {
 		surplus := len(keep) == p.copies || !slices.Contains(p.candidates, k.path)
+		// Erase surplus copies. Keep a directory listed if that fails or it holds instance files.
 		if surplus && !slices.Contains(inUse, k.path) && s.mirror.Erase(StoreDir(k.path)) != nil || k.hasGuests {
 			paths = append(paths, k.path)
 		}
@@ -285,6 +292,7 @@ func (s *Store) Copies() Copies {
 	})
 	for _, path := range lacking {
 		switch err := cmp.Or(s.dir.faultAt(path), failed[StoreDir(path)]); {
+		// There are enough copies without this directory.
 		case len(p.candidates)-len(lacking) >= p.copies:
 		case err != nil:
 			c.Faults[path] = err.Error()

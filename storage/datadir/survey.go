@@ -65,6 +65,7 @@ func inspectAll(paths []string) []contents {
 		}
 		return nil
 	}) {
+		// A hung call may still write running[i], so that element must not be read.
 		found[i] = (contents{path: paths[i], err: err})
 		if !errors.Is(err, mirrorfs.ErrHangs) {
 			found[i] = running[i]
@@ -97,6 +98,7 @@ func survey(named []string) (found []contents, newest contents) {
 		if !listed || len(more) == 0 {
 			return found, newest
 		}
+		// newest.path is inspected again only so that inspectAll sees a manifest and stops waiting for hung disks.
 		paths, found = append(paths, more...), append(found, inspectAll(append(more, newest.path))[:len(more)]...)
 	}
 }
@@ -125,6 +127,7 @@ func prefer(a, b bool) int {
 // byHome orders directories by their suitability as the home directory, which holds the unreplicated files: those with
 // instances first, then by device ID.
 func byHome(a, b contents) int {
+	// Directories without a device (ID 0) sort last.
 	return cmp.Or(prefer(a.hasGuests, b.hasGuests),
 		cmp.Compare(cmp.Or(a.label.ID, math.MaxUint16), cmp.Or(b.label.ID, math.MaxUint16)))
 }
@@ -154,6 +157,7 @@ func Open(paths ...string) (*Dir, error) {
 	if err := checkFound(found, newest); err != nil {
 		return nil, err
 	}
+	// The server is new, or has a single directory.
 	if newest.path == "" || len(found) == 1 {
 		d, err := open(found[0].path, current())
 		if err == nil {
@@ -161,6 +165,7 @@ func Open(paths ...string) (*Dir, error) {
 		}
 		return d, err
 	}
+	// own holds the server's readable directories. disks also has the missing and unreadable ones.
 	var disks, own []*disk
 	for _, c := range found {
 		k := &disk{contents: c, fault: cmp.Or(c.err, ErrDeviceMissing)}
@@ -176,6 +181,7 @@ func Open(paths ...string) (*Dir, error) {
 		return nil, err
 	}
 	d.disks = append(d.disks, slices.DeleteFunc(disks, func(k *disk) bool { return k.path == d.path })...)
+	// Use the newest copy of the metadata store, the one with the highest epoch.
 	d.storePath = slices.MinFunc(d.working(), func(a, b *disk) int {
 		return cmp.Or(cmp.Compare(b.epoch, a.epoch), prefer(a.hasStore, b.hasStore), prefer(!a.full, !b.full))
 	}).path
@@ -198,7 +204,8 @@ func checkFound(found []contents, newest contents) error {
 		switch {
 		case errors.Is(c.err, ErrNewerSchema):
 			return c.err
-		case newest.path != "" || i == 0 || found[0].err != nil || found[0].owner() != "": // see open
+		case newest.path != "" || i == 0 || found[0].err != nil || found[0].owner() != "":
+			// Open will accept or reject the directory that it is given.
 		case c.err != nil:
 			return c.err
 		case c.owner() != "":
@@ -238,6 +245,7 @@ func openHome(own []*disk, newest contents) (*Dir, error) {
 	}
 	for _, k := range homes {
 		if failure = files.writeTo(k.path); failure == nil {
+			// Release the lock, which open takes again.
 			k.close()
 			d, err := open(k.path, current())
 			if err == nil {

@@ -60,6 +60,7 @@ func (d *Decoder) WriteRange(ctx context.Context, w io.Writer, off, n int64) (do
 	}
 	for done < n {
 		index, at, left := Locate(d.fragment, off+done)
+		// at-within is the offset of the stripe that holds the byte.
 		within := at % CellSize
 		if at-within != d.start || d.cells[index] == nil {
 			if err := d.load(at-within, index); err != nil {
@@ -104,6 +105,7 @@ func (d *Decoder) load(start int64, first int) error {
 	d.start = start
 	clear(d.cells)
 	last, end, left := Locate(d.fragment, d.to-1)
+	// If the range continues past this stripe, all of its remaining data cells are needed.
 	if end += left; end > start+CellSize {
 		last = int(d.code.Data) - 1
 	}
@@ -118,6 +120,7 @@ func (d *Decoder) load(start int64, first int) error {
 func (d *Decoder) complete(first, last int, end int64) error {
 	missing := func(cell []byte) bool { return cell == nil }
 	for slices.ContainsFunc(d.cells[first:last+1], missing) {
+		// Any code.Data cells suffice to reconstruct the rest. Subtract those already read.
 		need := int(d.code.Data)
 		for _, cell := range d.cells {
 			need -= min(len(cell), 1)
@@ -137,6 +140,7 @@ func (d *Decoder) complete(first, last int, end int64) error {
 // choose returns the best sources for up to n missing cells with indexes from first to last. A source that has failed
 // in another stripe comes last, but is still used: damage is usually confined to a few cells.
 func (d *Decoder) choose(first, last, n int) (chosen []*source) {
+	// taken is a bitmap of the chosen fragment indexes; several sources may hold the same fragment.
 	var taken uint32
 	for _, hasFailed := range [...]bool{false, true} {
 		for _, s := range d.sources {

@@ -123,6 +123,7 @@ func (e *Export) tryCut(ctx context.Context, checkpoint func() error) (still boo
 	end := time.Now().Add(maxPause)
 	e.store.pauseNodes(ctx, maxPause)
 	defer e.store.pauseNodes(context.WithoutCancel(ctx), 0)
+	// called means that checkpoint has run since the heads last changed.
 	for called := false; ; {
 		heads, err := e.db.Heads(ctx)
 		if still = slices.Equal(heads, e.cut); err != nil || still && called {

@@ -122,6 +122,7 @@ func (f *follower) replay(ctx context.Context, to kv.Index) error {
 	for f.applied < to {
 		changes, size := make(map[string]row), 0
 		change := func(key, value []byte, revision kv.Index) {
+			// Rows at or after the cursor will arrive with a later page.
 			if k := string(key); firstKey <= k && k < f.cursor {
 				changes[k], size = row{k, value, revision}, size+len(key)+len(value)
 			}
@@ -180,6 +181,7 @@ type backlog struct {
 }
 
 func newBacklog(ctx context.Context, w kv.Watcher) *backlog {
+	// The initial err is what Next reports if the backlog overflows.
 	b := &backlog{events: make(chan kv.Event, backlogEvents), err: kv.ErrCompacted}
 	ctx, b.stop = context.WithCancel(ctx)
 	b.done.Go(func() {

@@ -87,6 +87,7 @@ func (s *Store) commitEmbedded(ctx context.Context, shard kv.Shard, b *kv.Batch)
 	guarded := kv.BatchOf(append([]kv.Cond{{Kind: kv.CondAbsent, Key: []byte(ownRow)}}, b.Conds...), b.Ops)
 	res, err := s.Store.Commit(ctx, shard, &guarded)
 	if failed, ok := errors.AsType[*kv.ConditionError](err); ok {
+		// Condition 0 is the one added above; the caller's are shifted by one.
 		if failed.Cond == 0 {
 			return res, errMarked
 		}

@@ -70,6 +70,7 @@ func (s *Store) moveNext(ctx context.Context) error {
 			break
 		}
 	}
+	// The control shard never moves.
 	if moved < s.Store.Shards()-1 {
 		return nil
 	}
@@ -120,6 +121,7 @@ func (s *Store) beginMove(ctx context.Context, l *cluster.IndexLocation) error {
 func (s *Store) raiseHeads(ctx context.Context, db Database) error {
 	recorded, _, err := s.recordedHeads(ctx)
 	floor, end := slices.Max(recorded)+1, kv.Shard(Shards)
+	// No heads are recorded, so this is the first attempt.
 	if floor == 1 {
 		end = 2 // one commit is enough for a later attempt to detect this one
 	}
@@ -236,6 +238,7 @@ func (m *mover) copyPage(ctx context.Context) error {
 	for _, r := range p.rows {
 		missing[r.key] = r
 	}
+	// Page through the database's rows in p's range, deleting stale ones and skipping identical ones.
 	for have := (page{end: p.from}); have.end != p.end; {
 		if have, err = readPage(ctx, m.db, m.shard, have.end, p.end); err != nil {
 			return err

@@ -47,6 +47,7 @@ func (s *Store) Serve(n *cluster.Node) {
 // callOthers calls all other storage nodes, and returns their errors.
 func (s *Store) callOthers(ctx context.Context, timeout time.Duration, op uint64, duration time.Duration) error {
 	n := s.node.Load()
+	// A standalone server has no other nodes.
 	if n == nil {
 		return nil
 	}

@@ -113,6 +113,7 @@ func (s *Store) checkDatabase(ctx context.Context) error {
 		err = unavailableError("the index database is unreachable: no response in time")
 	}
 	for shard := 1; shard < Shards; shard++ { // after an outage, the database may come back as an older copy
+		// If the check failed, heads is nil and every shard must be verified again before use.
 		current := heads != nil && heads[shard] >= recorded[shard]
 		s.verified[shard].Store(current)
 		if !current && err == nil {

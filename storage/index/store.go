@@ -85,7 +85,8 @@ type Store struct {
 	cfg  Config
 	node atomic.Pointer[cluster.Node] // nil on a single server
 
-	movable      bool // shards may have moved, or may move while this process runs
+	movable bool // shards may have moved, or may move while this process runs
+	// locationLost means that shards have moved, but the control shard has no record of it.
 	locationLost bool
 	external     atomic.Bool         // all shards have moved
 	moved        [Shards]atomic.Bool // as far as this node has seen
@@ -213,10 +214,12 @@ func (s *Store) route(ctx context.Context, shard kv.Shard) (Database, error) {
 	switch {
 	case int(shard) >= s.Shards():
 		return nil, fmt.Errorf("%w: %d of %d", kv.ErrNoShard, shard, s.Shards())
+	// Use the database, below.
 	case s.External() || s.moved[shard].Load() || s.locationLost:
 	case int(shard) < s.Store.Shards():
 		return nil, nil
 	default:
+		// The shard can exist only in the database. location refreshes s.external.
 		if _, err := s.location(ctx); err != nil {
 			return nil, err
 		} else if !s.External() {
@@ -243,6 +246,7 @@ func (s *Store) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Res
 			s.pause.wait(ctx)
 			return db.Commit(ctx, shard, b)
 		}
+		// errMarked means that the shard is being moved or has moved. Wait, then route again.
 		if res, err := s.commitEmbedded(ctx, shard, b); !errors.Is(err, errMarked) {
 			return res, err
 		}
@@ -294,6 +298,7 @@ func (s *Store) View(ctx context.Context, shard kv.Shard) (kv.View, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Read the migration marker from the view itself, since the shard may just have moved.
 	m, err := markerOf(view.Get([]byte(ownRow)))
 	if err == nil && !m.moved {
 		return view, nil

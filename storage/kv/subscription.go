@@ -70,6 +70,7 @@ func (s *Subscription) list(ctx context.Context, w Watcher) error {
 			if err != nil { // the next call of Next gets the error again
 				return
 			}
+			// Estimate 64 bytes for the event and for each deleted key.
 			s.backlog, size = append(s.backlog, ev), size+64*(1+len(ev.Deletes))
 			for _, p := range ev.Puts {
 				size += len(p.Key) + len(p.Value)
@@ -78,6 +79,7 @@ func (s *Subscription) list(ctx context.Context, w Watcher) error {
 	})
 	err := s.List(ctx)
 	stop()
+	// If the timer has fired, wait until its function stops writing s.backlog.
 	if !slow.Stop() {
 		<-collected
 	}
@@ -86,7 +88,9 @@ func (s *Subscription) list(ctx context.Context, w Watcher) error {
 
 // watch opens a watcher at the control shard's current index, which it stores in s.from.
 func (s *Subscription) watch(ctx context.Context) (w Watcher, err error) {
+	// This node has no replica, only a partial copy of the control shard.
 	if own := ShareOf(s.Store); own != nil {
+		// Sync once, then retry from the copy's latest index while the watch reports ErrCompacted.
 		for _, err = own.Sync(ctx); err == nil || errors.Is(err, ErrCompacted); {
 			s.from = own.Index()
 			if own.Covers(s.Prefix) {
@@ -159,6 +163,7 @@ func (s *Subscription) follow(ctx context.Context) error {
 
 func (s *Subscription) next(ctx context.Context) (ev Event, _ error) {
 	if len(s.backlog) == 0 {
+		// Release the backing array.
 		s.backlog = nil
 		return s.w.Next(ctx)
 	}

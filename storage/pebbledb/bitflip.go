@@ -8,6 +8,7 @@ import (
 // repairChunk repairs a single flipped bit in the WAL chunk at the beginning of b, which is the rest of a block. The
 // checksum of a chunk shows which bit it was. left is the number of durable bytes of the log from here on.
 func repairChunk(b []byte, number uint32, left int64) bool {
+	// Exactly one header's worth of bytes can only be the log's EOF trailer.
 	if left == recycleHeader && len(b) >= recycleHeader {
 		copy(b, trailer(number))
 		return true
@@ -25,6 +26,7 @@ func repairChunk(b []byte, number uint32, left int64) bool {
 
 // repairLength repairs a flipped bit in the length of a chunk. If that does not make the chunk valid, b is unchanged.
 func repairLength(b []byte, number uint32) bool {
+	// A chunk starts with a 4-byte checksum and a 2-byte length. The checksum covers everything after them.
 	length := binary.LittleEndian.Uint16(b[4:])
 	for bit := range 16 {
 		binary.LittleEndian.PutUint16(b[4:], length^1<<bit)

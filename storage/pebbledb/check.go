@@ -151,6 +151,7 @@ func (c *checker) intact(name string, f fileMark) ([]byte, bool) {
 
 // checkManifest reads the whole manifest. The result is nil if the manifest has fields that this binary does not know.
 func (c *checker) checkManifest(m *mark, name string) (*Version, error) {
+	// ok reports whether name is that of a manifest.
 	number, ok, parsed := fileNumber(name)
 	if !ok || !parsed {
 		return nil, c.damage("marker."+manifestMarker, -1, "it names %q", name)
@@ -185,6 +186,7 @@ func (c *checker) checkManifest(m *mark, name string) (*Version, error) {
 	}
 	if known == nil {
 		// The mark does not have this manifest. An incomplete record at its end is normal after a power failure.
+		// A valid record after the bad one proves corruption, as opposed to a torn final write.
 		if s.records == 0 || s.end < int64(len(p)) && validBehind(p[s.end:], int(s.end%blockSize)) {
 			return nil, c.damage(name, s.end, "a record does not verify")
 		}

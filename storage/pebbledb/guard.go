@@ -159,6 +159,7 @@ func (g *Guard) make(op, name string, call func() (vfs.File, error)) (vfs.File, 
 // openFailed returns the result to give Pebble if a file could not be opened.
 func (g *Guard) openFailed(kind fileKind, err error) (vfs.File, error) {
 	if kind == logFile {
+		// Pebble would panic on an error here, so give it a log that discards writes.
 		return nullFile{}, nil
 	}
 	g.pause(retryPause)

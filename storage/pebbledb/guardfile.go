@@ -24,6 +24,7 @@ func (f *guardFile) Write(p []byte) (int, error) {
 	if f.kind == otherFile {
 		n, err := f.File.Write(p)
 		if err != nil {
+			// Pebble retries a failed flush or compaction at once, so slow it down.
 			f.g.pause(retryPause)
 		}
 		return n, err

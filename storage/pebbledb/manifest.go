@@ -10,8 +10,9 @@ import (
 
 // Table is a table in a manifest.
 type Table struct {
-	Number            uint64 // number of its file
-	Level             int
+	Number uint64 // number of its file
+	Level  int
+	// Size is -1 for a virtual table.
 	Size              int64
 	Smallest, Largest []byte // user keys
 }
@@ -64,6 +65,7 @@ func (v *Version) apply(p []byte) error {
 		case tagNewValues:
 			r.skip(5)
 		case tagDeletedTable:
+			// Skip the level.
 			r.uint()
 			delete(v.Tables, r.uint())
 		case tagNewTable2, tagNewTable4, tagNewTable5:
@@ -116,6 +118,7 @@ func (r *editReader) userKey() []byte {
 func (r *editReader) table(tag uint64) (number uint64, t Table) {
 	t = Table{Level: int(r.uint()), Number: r.uint(), Size: int64(r.uint())}
 	number = t.Number
+	// A table with range keys has a flag byte that says whether it has point keys too.
 	points := true
 	if tag == tagNewTable5 {
 		b, err := r.r.ReadByte()
@@ -128,6 +131,7 @@ func (r *editReader) table(tag uint64) (number uint64, t Table) {
 		t.Smallest, t.Largest = r.userKey(), r.userKey()
 	}
 	if tag == tagNewTable5 {
+		// Skip the range key bounds.
 		r.bytes()
 		r.bytes()
 	}
@@ -142,6 +146,7 @@ func (r *editReader) table(tag uint64) (number uint64, t Table) {
 func (r *editReader) custom(t *Table) {
 	for r.err == nil {
 		switch tag := r.uint(); tag {
+		// Tag 1 ends the list.
 		case 1:
 			return
 		case 66: // a virtual table, whose data is in the file of another one

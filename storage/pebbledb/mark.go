@@ -96,6 +96,7 @@ func readMark(fsys vfs.FS, name string) (m *mark, damaged bool, err error) {
 	return m, false, nil
 }
 
+// decodePage parses a checksum (4 bytes), a length (4) and JSON. It returns nil if the page is invalid.
 func decodePage(p []byte) *mark {
 	n := int(binary.LittleEndian.Uint32(p[4:]))
 	if n > len(p)-8 || crc32.Checksum(p[4:8+n], castagnoli()) != binary.LittleEndian.Uint32(p) {
@@ -108,6 +109,7 @@ func decodePage(p []byte) *mark {
 	return m
 }
 
+// decodeCurrent parses the third page: a checksum (4 bytes), a log number (8) and its synced size (8).
 func decodeCurrent(p []byte) (fileMark, bool) {
 	m := fileMark{Number: binary.LittleEndian.Uint64(p[4:]), Size: int64(binary.LittleEndian.Uint64(p[12:]))}
 	return m, m.Number > 0 && crc32.Checksum(p[4:20], castagnoli()) == binary.LittleEndian.Uint32(p)

@@ -32,6 +32,7 @@ func chunkType(b byte) (part chunkPart, header int) {
 	if b == 0 || b > 12 {
 		return partNone, 0
 	}
+	// Types come in three groups of four (full, first, middle, last), one group per header format.
 	return chunkPart((b-1)%4) + partFull, []int{legacyHeader, recycleHeader, syncHeader}[(b-1)/4]
 }
 
@@ -87,6 +88,7 @@ func (s *scan) run() error {
 func (s *scan) block(b []byte, base int64) error {
 	for off := 0; ; {
 		rest := b[off:]
+		// The rest of the block is too short for a chunk, or is padding.
 		if len(rest) < legacyHeader || len(b) == blockSize && len(rest) < syncHeader && allZero(rest) {
 			if len(b) < blockSize {
 				return errStop // the end of the file
@@ -101,12 +103,14 @@ func (s *scan) block(b []byte, base int64) error {
 		if header > legacyHeader {
 			switch binary.LittleEndian.Uint32(rest[7:]) {
 			case s.number:
+			// Pebble's EOF trailer carries the next log number.
 			case s.number + 1:
 				s.trailer = !s.within
 				if s.trailer {
 					s.end = base + int64(off+recycleHeader)
 				}
 				return errStop
+			// The chunk is left over from the recycled file's earlier use.
 			default:
 				return errStop
 			}

@@ -33,6 +33,7 @@ type Report struct {
 func Repair(fsys vfs.FS, dir string, accept bool, log *slog.Logger) (*Report, error) {
 	c := checker{fs: fsys, dir: fsys.PathDir(fsys.PathJoin(dir, "x")), log: log}
 	m, err := c.check()
+	// Continue only if the damage is in logs or tables.
 	if err != nil && len(c.logs)+len(c.tables) == 0 {
 		return nil, err
 	}
@@ -110,6 +111,7 @@ func (c *checker) salvage(name string, p []byte, l fileMark, at int64, accept bo
 	var missing uint64
 	next := uint64(0)
 	for _, rec := range records {
+		// Each batch starts with its sequence number and its count. Gaps in the sequence are lost changes.
 		seq, count := binary.LittleEndian.Uint64(rec), uint64(binary.LittleEndian.Uint32(rec[8:]))
 		if next > 0 && seq > next {
 			missing += seq - next
@@ -147,6 +149,7 @@ func records(p []byte, number uint32) (all [][]byte) {
 			partial = append(partial, payload...)
 		}
 		if part == partFull || part == partLast {
+			// A batch has a 12-byte header.
 			if within && len(partial) >= 12 {
 				all = append(all, partial)
 			}
@@ -190,7 +193,7 @@ func encodeLog(records [][]byte, number uint32) (p []byte) {
 				p = append(p, make([]byte, leftInBlock())...)
 			}
 			n := min(len(rec), leftInBlock()-recycleHeader)
-			kind := byte(7) // middle
+			kind := byte(7) // recyclable chunk types: 5 full, 6 first, 7 middle, 8 last
 			switch last := n == len(rec); {
 			case first && last:
 				kind = 5
@@ -230,11 +233,13 @@ func keysAt(p []byte, at int64) (found [][]byte) {
 	for len(p) > 2 {
 		kind := p[0]
 		key, rest := lengthPrefixed(p[1:])
+		// Stop at the first implausible entry, since the bytes are damaged.
 		if kind > 24 || len(key) < 4 || len(key) > 2048 {
 			return found
 		}
 		found = append(found, key)
 		p = rest
+		// SET (1) and RANGEDEL (15) are followed by a value or an end key.
 		if kind == 1 || kind == 15 {
 			if _, p = lengthPrefixed(p); p == nil {
 				return found

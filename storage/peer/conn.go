@@ -119,6 +119,7 @@ func (c *corked) flush() error {
 	return err
 }
 
+// frameBuffer is pooled scratch space for a frame before (plain) and after (sealed) TLS encryption.
 type frameBuffer struct{ plain, sealed []byte }
 
 func newConn(raw net.Conn, buffers *sync.Pool, side func(net.Conn, *tls.Config) *tls.Conn, cfg *tls.Config) *Conn {
@@ -151,6 +152,7 @@ func getBuffer(buffers *sync.Pool) *frameBuffer {
 	if b, ok := buffers.Get().(*frameBuffer); ok {
 		return b
 	}
+	// sealed must not be nil, or cork would leave the connection uncorked.
 	return &frameBuffer{sealed: []byte{}}
 }
 
@@ -172,6 +174,7 @@ func (c *Conn) freeResponse() {
 }
 
 func (c *Conn) write(kind byte, p []byte, more ...[]byte) error {
+	// The handler of a multiplexed call has a Conn without a connection.
 	if c.tls == nil {
 		return errMultiplexed
 	}
@@ -189,6 +192,7 @@ func (c *Conn) write(kind byte, p []byte, more ...[]byte) error {
 	}
 	b := getBuffer(c.buffers)
 	defer c.buffers.Put(b)
+	// Copy only enough of p to fill the header's TLS record.
 	first := min(len(p), recordLen-headerLen)
 	b.plain = append(binary.BigEndian.AppendUint32(append(b.plain[:0], kind), uint32(size)), p[:first]...)
 	c.raw.cork(b)
@@ -301,6 +305,7 @@ func (c *Conn) Close() { c.end(false) }
 
 func (c *Conn) end(reuse bool) {
 	if c.unbind != nil { // nil on a multiplexed connection, whose writer may still read c.ctx
+		// unbind returns false if the context has already closed the connection.
 		reuse = c.unbind() && reuse
 		c.ctx, c.unbind = nil, nil
 	}

@@ -105,6 +105,7 @@ func (n *Node) reserve(c *Conn, m Method, size int, multiplexed bool) (release f
 	if r := n.rules[m].Load(); r != nil {
 		limit = r.MaxRequest
 	}
+	// A multiplexed request also carries its call number.
 	if size > limit+numberLen {
 		return nil, fmt.Errorf("peer: a compute-only node may not send %d bytes to method %d", size, m)
 	}
@@ -136,6 +137,7 @@ func (n *Node) serveRestricted(c *Conn, m Method, request []byte) ([]byte, error
 		return nil, fmt.Errorf("this compute-only node makes too many calls of %q: %w", r.Name, err)
 	}
 	c.slot = a.parallel
+	// tls is nil for a multiplexed call, which has no further frames.
 	if !r.Streams && c.tls != nil {
 		c.limit, c.pace = callBytes, func(size int) error { return a.wait(n.lifetime, size) }
 		defer func() { c.limit, c.pace = MaxFrame, nil }()

@@ -113,6 +113,7 @@ func (l *link) recordPing(err error) {
 		l.n.cfg.Logger.Info("node responds", "node", l.id, "address", l.address)
 		l.n.wakeWaiters()
 	}
+	// Do not believe a listed compute-only node's claim that this node was removed.
 	if known, listed := l.n.trust.Load().Nodes[l.id]; errors.Is(err, ErrRemoved) && (known.Stores || !listed) {
 		l.n.selfRemoved.Store(true)
 	}
@@ -131,7 +132,7 @@ func (l *link) inUse() bool {
 }
 
 // waitForUse waits for the next call, or until the link is closed. Without pings a broken connection would go
-// unnoticed, so rest closes the connections that stay unused.
+// unnoticed, so it closes the connections that stay unused.
 func (l *link) waitForUse() {
 	for stale := time.After(l.n.cfg.Timeout); ; {
 		select {
@@ -146,7 +147,7 @@ func (l *link) waitForUse() {
 	}
 }
 
-// markUsed records a call, which makes rest return.
+// markUsed records a call, which makes waitForUse return.
 func (l *link) markUsed() {
 	if !l.used.Swap(true) {
 		signal(l.wake)
@@ -284,6 +285,7 @@ func (l *link) dial(deadline time.Time) (*Conn, error) {
 func (l *link) release(c *Conn, reuse bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// c is no longer in l.all if closeAll has closed it.
 	if reuse && l.all[c] && len(l.idle) < maxIdle {
 		select {
 		case l.freed <- c:

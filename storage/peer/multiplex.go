@@ -90,6 +90,7 @@ func (l *link) currentSession() *session {
 		s.end(s.run())
 		s.failCalls(context.Cause(s.lifetime))
 		if context.Cause(s.lifetime) != errUnused && !l.down.Load() {
+			// Ask link.watch to ping the node.
 			signal(l.suspect)
 		}
 	})
@@ -135,6 +136,7 @@ func (s *session) run() error {
 		if err != nil {
 			return err
 		}
+		// Each response frees a slot. With none taken, the response was unsolicited.
 		select {
 		case <-s.slots:
 		default:

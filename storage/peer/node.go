@@ -289,6 +289,7 @@ func (n *Node) accept() {
 			Sleep(n.lifetime, 50*time.Millisecond) // out of file descriptors, or closed
 			continue
 		}
+		// During startup, hold back all but the first few connections; see DeferHandshakes.
 		if starting := n.starting.Load(); starting != nil && accepted >= stormThreshold {
 			<-(*starting).Done()
 		}
@@ -336,6 +337,7 @@ func (n *Node) serve(raw net.Conn, known func()) {
 		}
 		err = c.respond(frameData, response)
 		done()
+		// An unauthenticated client gets only one call.
 		if err != nil || c.nodeID == "" {
 			return
 		}

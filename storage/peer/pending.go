@@ -29,7 +29,7 @@ type pending struct {
 	mu        sync.Mutex
 	count     int
 	added     uint64
-	lastStorm time.Time                    // when count was last at crowd or above
+	lastStorm time.Time                    // when count was last at stormThreshold or above
 	bySource  map[netip.Addr][]pendingConn // the oldest first
 }
 

@@ -44,6 +44,7 @@ func (l *link) watchQuietly(pings Pings) {
 		return
 	}
 	l.closeAll()
+	// Keep the connection through a short silence, and fail only its calls.
 	if s := l.session.Load(); s != nil && time.Since(s.started) > idleTimeout && l.silence() > idleTimeout {
 		s.end(errNoResponse)
 	} else if s != nil {
@@ -61,6 +62,7 @@ func (l *link) awaitSilence() bool {
 	limit := l.n.cfg.Timeout * 3 / 2
 	if !l.inUse() {
 		l.waitForUse()
+		// Idle time is not silence. Give the new call half a timeout before a ping.
 		l.lastResponse.Store(l.n.uptime() - int64(l.n.cfg.Timeout))
 	}
 	select {
@@ -80,6 +82,7 @@ func (l *link) pingMultiplexed(timeout time.Duration) error {
 	}
 	ctx, cancel := context.WithTimeout(l.lifetime, timeout)
 	defer cancel()
+	// If the ping times out, a response to any other call still shows that the node is up.
 	heard := l.lastResponse.Load()
 	_, err := s.call(ctx, ping, nil)
 	if errors.Is(err, errDeclined) {
@@ -104,6 +107,7 @@ func limitUnacknowledged(c net.Conn, d time.Duration) {
 
 // AwaitUp returns when one of the nodes responds to pings, when the list of nodes changes, or when ctx is done.
 func (n *Node) AwaitUp(ctx context.Context, ids ...string) {
+	// SetNodes replaces this pointer on every call, so it serves as a version of the node list.
 	for nodes := n.removed.Load(); ; {
 		changed := *n.changed.Load()
 		if nodes != n.removed.Load() || slices.ContainsFunc(ids, n.Up) {

@@ -66,6 +66,7 @@ func (t *Trust) examine(certs []*x509.Certificate, authority ed25519.PublicKey) 
 		return verdict{refusal: errOtherKey}
 	case !known.Key.IsZero():
 		return verdict{restricted: known.Restricted}
+	// The authority's key derives from the cluster secret, so its signature proves knowledge of that secret.
 	case (listed || !t.KeysOnly) && signedBy(leaf, authority):
 		return verdict{restricted: known.Restricted}
 	case listed || !t.KeysOnly:
@@ -91,6 +92,7 @@ func (t *Trust) verifyEndorsements(leaf *x509.Certificate, chain []*x509.Certifi
 			if endorser.Removed || !endorser.Stores || endorser.Key.IsZero() || !signedBy(c, endorser.Key.Signing()) {
 				return refused
 			}
+			// Only a storage node's endorsement has IsCA set.
 			return verdict{restricted: !chain[0].IsCA}
 		}
 		if i+1 == len(chain) {
@@ -118,6 +120,7 @@ func (n *Node) SetTrust(t Trust) {
 		}
 		switch was := c.verdict.Swap(&v); {
 		case v.refusal == nil || was.refusal != nil:
+		// The peer is newly refused. An outgoing connection (one with a link) is closed at once.
 		case c.link != nil:
 			_ = c.raw.Close()
 		default:

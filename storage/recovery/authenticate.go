@@ -77,6 +77,7 @@ func openKeys(ctx context.Context, repo *backup.Repository, m *backup.Manifest, 
 	if !sealed {
 		return keys, fmt.Errorf("%w with a passphrase: %s", ErrUnsigned, m.ID())
 	}
+	// A signing key among the sealed keys proves that the backup was signed.
 	return keys, checkSignature(m, byPassphrase, keys[signingKey], keys[signingKey] != nil)
 }
 

@@ -136,6 +136,7 @@ func missing(
 			}
 		}
 		switch {
+		// This is another blob of the object that was just listed.
 		case len(names) > 0 && names[len(names)-1] == name:
 		case len(names) < maxMissing:
 			names = append(names, name)
@@ -144,6 +145,7 @@ func missing(
 		}
 		return ctx.Err()
 	}
+	// Shard 0, the control shard, has no objects.
 	for shard := 1; shard < store.Shards(); shard++ {
 		view, err := store.View(ctx, kv.Shard(shard))
 		if err != nil {

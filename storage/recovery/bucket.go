@@ -149,6 +149,7 @@ func (b *bucket) Lock(ctx context.Context) (context.Context, func() error, error
 			return nil, nil, err
 		}
 		var fresh minio.PutObjectOptions
+		// If-None-Match: * creates the object only if it does not exist.
 		fresh.SetMatchETagExcept("*")
 		err = b.put(ctx, lockName, data, fresh)
 		if err == nil {
@@ -184,6 +185,7 @@ func (b *bucket) breakLock(ctx context.Context) error {
 		if first == nil {
 			first = data
 		}
+		// The content has changed, so the holder is still renewing the lock.
 		if !bytes.Equal(first, data) {
 			return fmt.Errorf("%s: %w: process %d on %s", b, backup.ErrInUse, h.PID, h.Host)
 		}
@@ -198,6 +200,7 @@ func (b *bucket) breakLock(ctx context.Context) error {
 // hold renews the lock until unlock is called. If that fails for too long, it cancels held.
 func (b *bucket) hold(ctx context.Context, me holder) (held context.Context, unlock func() error) {
 	held, cancel := context.WithCancelCause(ctx)
+	// Give up shortly before other processes may consider the lock stale.
 	const valid = lockStale - lockRenew/4
 	lost := fmt.Errorf("%s: the lock could not be renewed for %v", b, valid)
 	expiry := time.AfterFunc(valid, func() { cancel(lost) }) // also while a renewal hangs

@@ -69,6 +69,7 @@ func (t *Snapshotter) takeExternal(ctx context.Context) (s Snapshot, release fun
 	}
 	saved, err := openStore(ctx, control, c.Logger)
 	if err == nil {
+		// The maximum log position makes the import unconditional.
 		err = errors.Join(whole.ImportFrom(ctx, saved, kv.Control, math.MaxUint64), saved.Close())
 	}
 	if err == nil {

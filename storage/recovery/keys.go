@@ -111,6 +111,7 @@ func CheckPassphrase(
 		if err == nil {
 			_, err = backup.Unseal(passphrase, data)
 		}
+		// If this backup's keys are damaged, try the next older one.
 		if !errors.Is(err, backup.ErrDamaged) {
 			return l.ID, err
 		}

@@ -127,9 +127,11 @@ func (l *leaving) addSurvivor(ctx context.Context, path string, named []string) 
 	if err != nil {
 		return fmt.Errorf("%s is not a data directory of a node: %w", path, err)
 	}
+	// Region is the ID of the node that owns the device.
 	id, own := device.Region, l.rosterOf(ctx, l.dir)
 	theirs := new(cluster.Roster)
 	m, err := datadir.ReadManifest(path)
+	// A directory with only a device needs no manifest, but one with a metadata store does.
 	if _, noStore := os.Stat(datadir.StoreDir(path)); err != nil && noStore == nil {
 		return err
 	} else if err == nil && m.ID != l.dir.ID() {
@@ -190,7 +192,8 @@ func (l *leaving) salvage(ctx context.Context) error {
 	if _, err := os.Stat(l.dir.ReplayedLog()); err == nil {
 		return nil
 	}
-	if _, err := os.Stat(l.dir.DamagedStore()); err == nil { // the survivors may have less than that store had
+	// The survivors may lack rows of the damaged store, so keep unreferenced blobs.
+	if _, err := os.Stat(l.dir.DamagedStore()); err == nil {
 		if err := l.dir.SetKeepOrphans(true); err != nil {
 			return err
 		}
@@ -248,6 +251,7 @@ func (l *leaving) merge(ctx context.Context, states, logs []string) (whole bool,
 	}
 	err = replicated.Salvage(ctx, state, opened[0], opened[1], l.log)
 	for s := range kv.Shard(state.Shards()) {
+		// Every shard of a cluster has a log position above 0, so this one was not recovered.
 		if state.Position(s) == 0 {
 			return false, err
 		}

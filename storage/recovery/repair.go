@@ -65,6 +65,7 @@ func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairRep
 	case lossy:
 		return r, dir.ForgetStarts() // from now on this is the right store
 	case o.AcceptLoss:
+		// Nothing was lost after all, so restore the earlier setting.
 		return r, dir.SetKeepOrphans(lostBefore)
 	}
 	return r, nil

@@ -138,6 +138,7 @@ func restoreDevices(
 		return err
 	}
 	for _, id := range ids {
+		// ids is set now, so OpenDevice creates the device.
 		if err := manager.Reopen(ctx, id); err != nil {
 			return err
 		}

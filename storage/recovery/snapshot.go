@@ -206,6 +206,7 @@ func checkpoint(ctx context.Context, store *cluster.Store, dir string) error {
 	if store.Standalone() {
 		return store.Checkpoint(dir)
 	}
+	// Pause holds back commits, so that the checkpoint shows all shards at one moment.
 	return store.Engine().Pause(ctx, func() error { return errors.Join(os.RemoveAll(dir), store.Checkpoint(dir)) })
 }
 
@@ -261,6 +262,7 @@ func callAs(network platform.Network, dataDir, self string, trust peer.Trust) (*
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the server may run an older release
 		return nil, err
 	}
+	// The cluster secret is the first version of the master key.
 	return peer.New(peer.Config{
 		ID: self, Key: identity.Key, Endorsements: identity.Endorsements, Secret: keys[0], Trust: trust,
 		Timeout: 30 * time.Second, Dial: network.DialTCP,

@@ -50,6 +50,7 @@ func (r *Repairer) audit(ctx context.Context, all bool) (sum AuditResult, _ erro
 		var res AuditResult
 		p := dev.Progress(blob.Scrub)
 		if all {
+			// Discard the saved position, to start from the beginning.
 			p.Walk = blob.Walk{}
 		}
 		complete := (all || r.due(p, interval)) && r.auditDevice(ctx, dev, &p, &res)
@@ -59,6 +60,7 @@ func (r *Repairer) audit(ctx context.Context, all bool) (sum AuditResult, _ erro
 			sum.Blobs + res.Blobs, sum.Bytes + res.Bytes, sum.Corrupt + res.Corrupt, sum.Repaired + res.Repaired,
 			sum.Unrepairable + res.Unrepairable, sum.Unreadable + res.Unreadable,
 		}
+		// Take the higher count of unrepairable replicas: the last complete scrub's or the current one's.
 		lost += max(p.Damaged, p.Walk.Damaged)
 		if complete {
 			completed++

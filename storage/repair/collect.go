@@ -81,6 +81,7 @@ func (r *Repairer) CollectOnce(ctx context.Context, now time.Time) (CollectResul
 			r.counters.CollectedEntries.Add(int64(len(done)))
 		}
 		r.recordBacklog(res.Postponed > 0)
+		// Finishing an entry without blobs may make it due again with blobs; see Source.Done.
 		again := slices.ContainsFunc(done, func(e Entry) bool { return len(e.Refs) == 0 })
 		if len(entries) < limit && !again || limit >= most {
 			r.counters.CollectPostponed.Add(int64(res.Postponed))
@@ -187,6 +188,7 @@ func (r *Repairer) collectOrphans(ctx context.Context, now time.Time, resume boo
 	search := &orphanSearch{r: r}
 	err := r.onEachDevice(func(dev blobpool.Local) error {
 		p := dev.Progress(blob.OrphanSearch)
+		// Discard the saved position, to start from the beginning.
 		if !resume {
 			p.Walk = blob.Walk{}
 		}

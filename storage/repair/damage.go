@@ -28,6 +28,7 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 		return false, nil
 	}
 	var bad error
+	// A report of a missing or misplaced replica needs no verification.
 	if !errors.Is(d.Err, blob.ErrNotFound) && !errors.Is(d.Err, blobpool.ErrHandoff) {
 		var err error
 		if bad, err = r.verify(ctx, d.Device, d.Ref); err != nil {
@@ -41,6 +42,7 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 			if errors.Is(err, ErrUnrepairable) {
 				r.markUnrepairable(key)
 				r.counters.Unrepairable.Add(1)
+				// While a device is down, it may still hold a good replica.
 				if !newPlanner(r.pool).outage {
 					r.counters.Lost.CompareAndSwap(0, 1) // the next audit counts exactly
 				}

@@ -21,6 +21,7 @@ import (
 func (m *Manager) AddDevice(ctx context.Context, devices ...ring.Device) (id blobref.DeviceID, _ Forecast, _ error) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
+	// This proposal only checks that the change fits. Its batch is discarded.
 	p, err := m.Propose(ctx, new(kv.Batch), func(b *ring.Builder) (err error) {
 		for i := 0; i < len(devices) && err == nil; i++ {
 			_, err = b.Add(devices[i])
@@ -213,6 +214,7 @@ func (m *Manager) Reopen(ctx context.Context, id blobref.DeviceID) error {
 func (m *Manager) Converged(version uint64) {
 	m.mu.Lock()
 	rg := m.mu.ring
+	// rested is the ring version that was already found to need no further step.
 	idle := rg.Version() != version || m.mu.rested == version || m.mu.closed
 	m.mu.Unlock()
 	if idle {

@@ -83,6 +83,7 @@ func (m *Manager) takeInventory(ctx context.Context, rg *ring.Ring) deviceInvent
 				return nil
 			}
 			digests, err := dev.Digests(ctx, rg.Version())
+			// Wait up to two seconds for a remote device's first usage report.
 			for i := 0; i < 40 && len(digests) > 0 && dev.Usage().Total+dev.Usage().Blobs == 0; i++ {
 				sleep(ctx, 50*time.Millisecond)
 			}
@@ -109,6 +110,7 @@ func (c *deviceInventory) count(rg *ring.Ring) {
 	sum := func(a, b blob.Digest) blob.Digest {
 		return blob.Digest{Blobs: a.Blobs + b.Blobs, Bytes: a.Bytes + b.Bytes}
 	}
+	// The estimate is the larger of the most on any one device, and the total divided by the number of copies.
 	most, all := make(blob.Digests), make(blob.Digests)
 	for id, digests := range c.held {
 		device, _ := rg.Device(id)
@@ -133,6 +135,7 @@ func (c *deviceInventory) count(rg *ring.Ring) {
 
 // hasLarge reports whether there may be blobs to which an erasure code applies.
 func (c *deviceInventory) hasLarge(rg *ring.Ring) bool {
+	// If no writable device has responded, assume that there are some.
 	return len(c.codes) > 0 || !slices.ContainsFunc(rg.All(), func(d ring.Device) bool {
 		_, responds := c.held[d.ID]
 		return responds && d.AcceptsData()
@@ -156,6 +159,7 @@ func storedSize(g blob.Group, d blob.Digest) int64 {
 func (c *deviceInventory) forecast(rg *ring.Ring, spaceOf func(ring.Device) int64) (f Forecast) {
 	after := make(map[blobref.DeviceID]int64)
 	for g, d := range c.blobs {
+		// A synthetic blob of the group's size class stands for all of its blobs.
 		ref := blobref.Ref{Partition: g.Partition}
 		if g.Large {
 			ref.Size = blobref.MinCoded
@@ -174,6 +178,7 @@ func (c *deviceInventory) forecast(rg *ring.Ring, spaceOf func(ring.Device) int6
 		held, responds := c.held[d.ID]
 		var total int64
 		switch i := slices.IndexFunc(c.usage, func(u blobpool.DeviceUsage) bool { return u.Device.ID == d.ID }); {
+		// The device is new, and not in the pool yet.
 		case i < 0:
 			total = spaceOf(device)
 			d.Usable = total - blob.DefaultReserve
@@ -185,6 +190,7 @@ func (c *deviceInventory) forecast(rg *ring.Ring, spaceOf func(ring.Device) int6
 		if grows {
 			d.Usable -= total / 10
 		}
+		// A full device gets 1, because 0 means unknown.
 		d.Usable = max(d.Usable, 1)
 		if total == 0 {
 			d.Usable = 0

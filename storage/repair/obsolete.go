@@ -41,6 +41,7 @@ func (ps *pass) dropObsolete(ctx context.Context, h holders, counts *PassResult)
 	ps.mu.Lock()
 	unknown := len(ps.unreadable) > 0
 	ps.mu.Unlock()
+	// It is too early to delete the blob, or a device that could not be listed may have more of it.
 	if young || hasQuorum || unknown {
 		return true, !h.have.Readable()
 	}

@@ -140,6 +140,7 @@ func (r *Repairer) deletedElsewhere(ctx context.Context, ref blobref.Ref) bool {
 }
 
 func hasQuorum(have blobpool.Locations, quorum int) bool {
+	// The zero code selects full replicas. Fragments count as a quorum if they suffice to read the blob.
 	replicas := have.WithCode(blobref.Code{})
 	return len(replicas) >= quorum || have.Without(replicas...).Readable()
 }
@@ -154,6 +155,7 @@ func (s *orphanSearch) finish(ctx context.Context) error {
 	}
 	held := r.counters.OrphansHeld.Load()
 	many := held > 0 || bodies >= manyOrphans || bodies*orphanShare >= s.result.Checked
+	// Orphans that the operator has already released do not trigger another hold.
 	if many && bodies >= r.releasedOrphans+fewOrphans {
 		r.log.Error("many blobs are orphaned, so they are kept; see aureole status", "bodies", bodies)
 		s.result.Held = bodies
@@ -172,6 +174,7 @@ func (s *orphanSearch) finish(ctx context.Context) error {
 		}
 	}
 	if !overflow && int64(len(s.candidates))-s.result.Removed < fewOrphans {
+		// Nearly all candidates are gone, so the operator's release is used up.
 		r.releasedOrphans = 0
 	}
 	return nil

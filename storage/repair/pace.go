@@ -58,6 +58,7 @@ func (r *Repairer) watch(ctx context.Context) {
 		}
 		if now := r.workingDevices(); !slices.Equal(now, working) {
 			working = now
+			// This makes a running pass end early.
 			r.changes.Add(1)
 			r.Wake()
 		}

@@ -26,6 +26,7 @@ func newPlanner(pool *blobpool.Pool) planner {
 	usage := pool.Usage()
 	p := planner{ring: pool.Ring(), writable: make(map[blobref.DeviceID]bool), nearlyFull: nearlyFullDevices(usage)}
 	for _, u := range usage {
+		// A Total of 0 means that the device's capacity is not known yet.
 		p.writable[u.Device.ID] = u.Works && (u.Blob.Total == 0 || u.Blob.Free > 0)
 		p.outage = p.outage || !u.Works && u.Device.State != ring.Failed
 	}
@@ -103,6 +104,7 @@ func (pl planner) leaving(l blobpool.Location) bool {
 func (pl planner) plan(have blobpool.Locations) plan {
 	rg, ref := pl.ring, have[0].Ref.Blob()
 	p := plan{tolerates: have.Tolerates(rg), short: !pl.complete(have)}
+	// Too few fragments are left to read the blob.
 	if p.tolerates < 0 {
 		return p
 	}
@@ -114,12 +116,14 @@ func (pl planner) plan(have blobpool.Locations) plan {
 		possible := slices.Concat(have.WithCode(code), p.write)
 		replicas := blobpool.ReplicaPlacement(rg, ref)
 		switch {
+		// The blob still has full replicas (the zero code), so complete those instead.
 		case have.Count(blobref.Code{}) > 0:
 			write, blocked := pl.missing(replicas, have)
 			p.write = write
 			if degraded {
 				keep, p.blocked = append(keep, replicas...), blocked
 			}
+		// Do not start a conversion whose result would be less redundant than the blob is now.
 		case !have.WithCode(code).Readable() && possible.Tolerates(rg) < p.tolerates:
 			p.write, p.blocked = nil, p.blocked+len(p.write)
 		}
@@ -127,6 +131,7 @@ func (pl planner) plan(have blobpool.Locations) plan {
 	p.grows = len(p.write) > 0 && !slices.ContainsFunc(have.Codes(), func(c blobref.Code) bool {
 		return expansion(rg, c) >= expansion(rg, p.write[0].Ref.Fragment.Code)
 	})
+	// While rebalancing is paused, a fully redundant blob stays where it is.
 	held := rg.Paused() && pl.complete(have.Filter(pl.notFailed))
 	// A node restart makes all blobs look under-replicated, which must not let conversions fill the disks.
 	p.needsSpace = !held && p.grows && (!p.short || pl.outage) &&

@@ -243,6 +243,7 @@ func (r *Repairer) replicate(ctx context.Context) {
 
 // lock locks a blob and returns the function that unlocks it.
 func (r *Repairer) lock(id blobref.ID) func() {
+	// The locks are striped by the first byte of the ID.
 	m := &r.locks[id[0]]
 	m.Lock()
 	return m.Unlock

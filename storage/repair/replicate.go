@@ -47,6 +47,7 @@ func (r *Repairer) ReplicateOnce(ctx context.Context) (PassResult, error) {
 	ps.ring = ps.planner.ring
 	ps.result = ps.noCounts()
 	ps.result.Partitions = r.ownPartitions(ctx, ps.ring)
+	// With a single device there is nothing to copy or move.
 	if ps.result.Partitions.Len() > 0 && (len(ps.ring.All()) > 1 || len(ps.attached) > 1) {
 		ps.run(ctx)
 	}
@@ -54,6 +55,7 @@ func (r *Repairer) ReplicateOnce(ctx context.Context) (PassResult, error) {
 	if err := ctx.Err(); err != nil {
 		return res, fmt.Errorf("repair: replicate: %w", err)
 	}
+	// The pass ended early. A nonzero Left keeps its result from counting as clean.
 	if ps.outdated(ctx) {
 		res.Left++
 		return res, nil
@@ -78,6 +80,7 @@ func (ps *pass) noCounts() PassResult {
 }
 
 func (ps *pass) plan(have blobpool.Locations) plan {
+	// If all devices respond and the blob is still unreadable, its fragments can only be moved as they are.
 	evacuate := !have.Readable() && !ps.hasUnreadableDevice()
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -115,6 +118,7 @@ func (ps *pass) run(ctx context.Context) {
 		ps.deleteSurplus(ctx)
 	}
 	if ps.r.pool.Shared() && ps.hasUnreadableDevice() {
+		// The unreadable device may hold misplaced blobs, so the pass is not clean.
 		ps.result.Left = max(ps.result.Left, 1)
 	}
 }
@@ -147,6 +151,7 @@ func (ps *pass) place(ctx context.Context, h holders, next plan, count bool) {
 	ref, counts := h.have[0].Ref.Blob(), ps.noCounts()
 	defer ps.r.lock(ref.ID)()
 	unused, keep := false, true
+	// A blob that lacks copies may belong to a deleted object, so check before restoring it.
 	if next.short && (len(next.write) > 0 || next.tolerates < 0) {
 		unused, keep = ps.dropObsolete(ctx, h, &counts)
 	}
@@ -159,6 +164,7 @@ func (ps *pass) place(ctx context.Context, h holders, next plan, count bool) {
 	// What was written just now is not in h.have, and needs no check.
 	old := next.replacements(h.have).Filter(ps.planner.notFailed)
 	gone := h.stale && len(next.surplus) > 0 && !ps.r.stillPresent(ctx, h.have)
+	// Keep the surplus if a listed copy has vanished, or a replacement fails verification.
 	if keep && (gone || len(ps.r.intact(ctx, old)) < len(old)) {
 		next.surplus, next.blocked = nil, next.blocked+len(next.surplus)
 	}

@@ -52,6 +52,7 @@ func (m *Manager) Propose(
 			return err
 		}
 		old = m.Ring()
+		// Without large blobs, changing the erasure code costs nothing.
 		if c = m.takeInventory(ctx, old); !c.hasLarge(old) {
 			b.ChooseCode()
 		}
@@ -71,6 +72,7 @@ func (m *Manager) Propose(
 		return nil
 	})
 	p.Forecast.Fits = true
+	// old is still nil if change returned ErrUnchanged.
 	if err != nil || old == nil {
 		return p, err
 	}

@@ -33,6 +33,7 @@ func (w *rounds) run(ctx context.Context, interval time.Duration, f func(context
 			w.cfg.Observer.RecordRound("repair-"+w.name, err)
 		}
 	}
+	// Clear an earlier failure once this round has run well past the previous one's duration.
 	began, further := time.Now(), time.AfterFunc(2*w.took+soonestRetry, func() { note(nil) })
 	err := f(ctx)
 	further.Stop()

@@ -10,6 +10,8 @@ func (l *layout) disperse() {
 			continue
 		}
 		row := l.row(p)
+		// penalty and delta refer to the selected partition. Its penalty is 0 if the replicas are as dispersed as the
+		// targets allow.
 		l.selectPartition(row)
 		if l.penalty() > 0 {
 			l.disperseOne(p, row)
@@ -27,6 +29,7 @@ func (l *layout) disperseOne(p int, row []int32) {
 			if !l.devices[b].AcceptsData() || has(row, b) {
 				continue
 			}
+			// delta is the change in penalty if b replaces a. over is a device's excess over its target.
 			delta := l.delta(a, b)
 			if delta >= 0 {
 				continue
@@ -105,6 +108,7 @@ func (l *layout) move(held [][]int32, p int, a, b int32) {
 	row := l.row(p)
 	l.set(row, slotOf(row, a), b)
 	held[b] = append(held[b], int32(p))
+	// A partition moves once per step, except in a new ring, where moves cost nothing.
 	l.frozen[p] = !l.isFresh
 }
 

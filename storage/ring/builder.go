@@ -278,6 +278,7 @@ func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
 		}
 	}
 	whole := newPlan(b.prev, next)
+	// All steps together count as one ring version.
 	next.version, whole.Pending = b.version+1, plan.Pending
 	return next, whole, nil
 }
@@ -287,6 +288,7 @@ func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
 func (b *Builder) step(now time.Time, seed uint64) (*Ring, *Plan) {
 	l := newLayout(1<<b.power, b.cfg.Replicas, b.devices, b.cfg.Overload, rand.New(rand.NewPCG(seed, b.version)),
 		b.counts())
+	// Move times are in Unix minutes, and 0 is reserved for "free to move".
 	nowMin := uint32(max(now.Unix()/60, 1))
 	moved := make([]uint32, l.parts)
 	if b.prev == nil {

@@ -62,11 +62,13 @@ func (b *Builder) Code() blobref.Code {
 	}
 	inUse := b.prev.code
 	best := next.chooseCode(inUse)
+	// With MaxDevices as the limit per zone, capacity counts the failure domains.
 	before := b.prev.domains.capacity(b.prev.devices, MaxDevices, true)
 	grows := slices.ContainsFunc(b.devices, func(d Device) bool {
 		was, _ := b.prev.Device(d.ID)
 		return d.AcceptsData() && !was.AcceptsData()
 	})
+	// The empty cases switch to the best code.
 	switch {
 	case b.choose, min(next.replicas, b.prev.replicas) < 2, best.Valid() && best == next.coding.Code:
 	case inUse.IsZero() && before < 3 && grows: // the blobs lack a replica, and have to be written anyway
@@ -176,6 +178,7 @@ func newDomains(devices []Device) domains {
 	var ds domains
 	nodes, zones, countedZones := make(map[string]int), make(map[string]int), make(map[int]bool)
 	for i, d := range devices {
+		// With one node, each device is a failure domain. With several, each node is.
 		domain := i
 		if len(counted) > 1 {
 			domain = number(nodes, d.Node, i)

@@ -172,6 +172,7 @@ func decodeBody(b []byte) (*Ring, error) {
 		r.devices = append(r.devices, dev)
 	}
 	parts := r.Partitions()
+	// Index 0 stands for "not moved".
 	times := []uint32{0}
 	for k := int(d.uvarint(uint64(parts))); k > 0 && d.err == nil; k-- {
 		t := d.uvarint(math.MaxUint32)

@@ -94,6 +94,7 @@ func (l *fragmentLayout) fill(p int, rng *rand.Rand, ok func(slot int, d *Device
 		chosen, total := none, 0.0
 		for d := 0; old == none && d < len(l.over); d++ {
 			if ok(slot, &l.ring.devices[d]) && l.fits(p, slot, d) {
+				// This is weighted reservoir sampling. A device at or above its share keeps a tiny chance.
 				chance := max(-l.over[d], 1e-3)
 				if total += chance; rng.Float64()*total <= chance {
 					chosen = d
@@ -146,6 +147,7 @@ func (l *fragmentLayout) complete(d int, occupied map[blobref.Partition]bool) {
 			}
 		}
 	}
+	// lacks is the number of occupied partitions that d may still take.
 	lacks := share*float64(len(occupied))/float64(l.ring.Partitions()) - has
 	for _, withData := range []bool{true, false} {
 		for i, holder := range l.table {
@@ -192,6 +194,7 @@ func (b *Builder) placeFragments(next *Ring, rng *rand.Rand) {
 	if !same {
 		l.empty = slices.Repeat([]bool{true}, len(l.empty))
 	}
+	// First balance the slots that must be written anyway, then take one step that moves data.
 	for l.balance(true) > 0 {
 	}
 	l.balance(false)

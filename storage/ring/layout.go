@@ -71,8 +71,8 @@ func (l *layout) set(row []int32, slot int, d int32) {
 	}
 }
 
-// selectPartition makes a partition the current one by counting its replicas per zone and node. unlook resets the
-// counts.
+// selectPartition makes a partition the current one by counting its replicas per zone and node. deselectPartition
+// resets the counts.
 func (l *layout) selectPartition(row []int32) {
 	for _, d := range row {
 		if d != none {

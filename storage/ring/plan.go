@@ -35,6 +35,7 @@ func newPlan(prev, next *Ring) *Plan {
 		}
 		was, is := prev.Devices(p), next.Devices(p)
 		j := 0
+		// added returns the next device that is new in the partition, or 0 if none is left.
 		added := func() blobref.DeviceID {
 			for ; j < len(is); j++ {
 				if !slices.Contains(was, is[j]) {
@@ -108,6 +109,7 @@ type Report struct {
 func (r *Ring) Report() Report {
 	b := r.Edit()
 	l := newLayout(r.Partitions(), r.replicas, b.devices, r.overload, nil, b.counts())
+	// Move times of zero leave no partition frozen.
 	l.load(r, make([]uint32, r.Partitions()))
 	rep := Report{Zones: r.replicas, Nodes: r.replicas}
 	for i, d := range r.devices {

@@ -148,6 +148,7 @@ func spread(total float64, ts []*tier, item func(*tier) (weight, low, high float
 			hi = max(hi, h/w)
 		}
 	}
+	// Find f by bisection.
 	for range 200 {
 		f, sum := (lo+hi)/2, 0.0
 		for _, t := range ts {

@@ -57,6 +57,7 @@ func (r request) append(m peer.Message) peer.Message {
 // Serve applies the requests of the [Set] at the other end to the files, until the connection ends or a request fails.
 func (f Files) Serve(c *peer.Conn) (err error) {
 	var frame, response []byte
+	// kept holds the files that this connection has made durable, which opPing checks.
 	kept := map[string]bool{}
 	for {
 		if err := c.Send(response); err != nil { // the first response accepts the connection
@@ -194,6 +195,7 @@ func readExtent(path string, p []byte, offset int64) (n int, next int64, err err
 			return err
 		}
 		clear(p[n:])
+		// ENXIO means that no data follows.
 		if next, err = file.Seek(offset+int64(len(p)), unix.SEEK_DATA); errors.Is(err, unix.ENXIO) {
 			next, err = math.MaxInt64, nil
 		}

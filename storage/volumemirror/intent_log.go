@@ -75,6 +75,7 @@ func (l *intentLog) record(r request) error {
 	}
 	changed := map[region]uint64{}
 	if r.op == opWrite || r.op == opZero {
+		// opWrite has only data, and opZero only a length.
 		end := r.offset + r.length + int64(len(r.data))
 		for block := r.offset / blockSize; block*blockSize < end; block++ {
 			changed[region{r.name, block / regionBlocks}] |= 1 << (block % regionBlocks)

@@ -53,6 +53,7 @@ func (s *Set) ReadFailed(err error) {
 func (s *Set) checkLocal(err error) error {
 	// With a stale mirror, a disk with a bad sector is still the best copy. But after a failed flush, the next flush
 	// would succeed without the data.
+	// s.trusted means that the mirror may be recorded as in sync.
 	if errors.Is(err, ErrTruncated) || errors.Is(err, errFlush) || s.trusted && isDiskFault(err) {
 		s.failure.CompareAndSwap(nil, new(err))
 		s.closed.Store(true)

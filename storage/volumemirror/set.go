@@ -151,6 +151,7 @@ func (s *Set) flushBoth(ctx context.Context, r request) error {
 
 // forward returns nil once the mirror has a change or is recorded as stale.
 func (s *Set) forward(ctx context.Context, r request) error {
+	// A mirror that Sync is still repairing is stale, but gets the change too.
 	if !s.equal {
 		if err := s.markStale(ctx); err != nil || s.link == nil {
 			return err
@@ -171,6 +172,7 @@ func (s *Set) markStale(ctx context.Context) error {
 		return s.refused
 	}
 	if s.logPath != "" {
+		// Prove that the local disk works before giving up the mirror.
 		if _, err := s.flushLocal(); err != nil {
 			return err
 		}

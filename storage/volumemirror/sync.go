@@ -29,6 +29,7 @@ func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync Rec
 		c.Close()
 		return err
 	}
+	// Each step takes the lock separately, so that changes continue in between.
 	step := func(f func() error) error {
 		return s.locked(ctx, func() error {
 			if s.link != c {
@@ -67,6 +68,7 @@ func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync Rec
 
 func (s *Set) connect(ctx context.Context, c *peer.Conn) error {
 	done := c.Expect(responseTimeout)
+	// The mirror accepts the connection with an empty frame.
 	_, err := c.Receive(nil)
 	done()
 	if err != nil {
@@ -110,6 +112,7 @@ func (s *Set) repairSizes(ctx context.Context) (mine, theirs map[string]int64, e
 	for name := range theirs {
 		switch _, ok := mine[name]; {
 		case ok:
+		// The write-intent log does not explain the extra file, so one copy is corrupt. Keep both.
 		case !s.log.replaced(name):
 			s.diverged = true
 		default:
@@ -161,6 +164,7 @@ func (s *Set) repairRange(ctx context.Context, name string, data []byte, offset,
 		block, sum := data[at:min(at+blockSize, n)], at/blockSize*sha256.Size
 		switch {
 		case bytes.Equal(mine[sum:][:sha256.Size], theirs[sum:][:sha256.Size]):
+		// No logged write explains the difference, so either copy may be the corrupt one.
 		case !s.log.written(name, offset+int64(at)):
 			s.diverged = true
 		case bytes.Count(block, []byte{0}) == len(block):

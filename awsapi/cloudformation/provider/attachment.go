@@ -24,7 +24,8 @@ func (a attachment) resource(service, properties string) *resource {
 	return &resource{
 		service: service, id: "{token}", handled: properties, apply: a.apply,
 		deleting: func(j *job) { a.release(j, nil) },
-		adjust:   func(t *stack.Type) { t.Volatile = []string{"", "Id"} },
+		// An update may change the Ref (the attribute named "") and the Id.
+		adjust: func(t *stack.Type) { t.Volatile = []string{"", "Id"} },
 	}
 }
 
@@ -46,6 +47,7 @@ func (a attachment) apply(j *job) {
 		}
 	}
 	if noted {
+		// wait sets j.err, so the API calls below are skipped until the step runs again.
 		j.wait("the commit")
 	}
 	a.release(j, wanted)
@@ -62,6 +64,7 @@ func (a attachment) apply(j *job) {
 // instead.
 func (a attachment) release(j *job, keep object) {
 	for _, name := range template.Names(j.Memo) {
+		// Only the Memo keys that are JSON objects are places.
 		if !strings.HasPrefix(name, "{") || keep[name] != nil {
 			continue
 		}

@@ -23,11 +23,13 @@ func balancerResource(noun string, r resource) *resource {
 	if property := noun + "Attributes"; among(property, r.handled) {
 		r.details = append(r.details, withNoun(noun, "Describe%Attributes %Arn={id} as=%Attributes > Attributes")...)
 		r.apply = func(j *job) {
+			// Reset the attributes that the template no longer sets to their defaults.
 			removed := mapItems(without(j.old[property], j.given[property], "Key"), func(a object) any {
 				return object{"Key": a["Key"], "Value": defaultAttribute(j.describeExisting(), text(a["Key"]))}
 			})
 			if removed != nil { // an update that is rolled back may have had unknown keys
 				known := j.do(r.details[len(r.details)-1])
+				// Keep only the keys that the service knows.
 				removed = without(removed, without(removed, known, "Key"), "Key")
 			}
 			if j.changed(property) {
@@ -44,6 +46,7 @@ func balancerResource(noun string, r resource) *resource {
 	return &r
 }
 
+// balancerTypes declares the ELBv2 resource types, in the call notation of doc.go.
 func balancerTypes() resources {
 	const v2, certificate = "AWS::ElasticLoadBalancingV2::",
 		"ListenerCertificates ListenerArn={item.Parent} Certificates.CertificateArn={item.Name}"
@@ -123,6 +126,7 @@ func resetHealthCheck(j *job, p object) {
 		j.reset(p, "HealthCheckTimeoutSeconds=5 HealthCheckProtocol="+protocol)
 		codes = "200"
 	}
+	// Defaults for the other protocols; reset does not overwrite the values set above.
 	j.reset(p, "HealthCheckTimeoutSeconds=10 HealthCheckProtocol=TCP")
 	if p["ProtocolVersion"] == "GRPC" {
 		j.reset(p, "HealthCheckPath=/AWS.ALB/healthcheck Matcher.GrpcCode=12")
@@ -147,6 +151,7 @@ func defaultAttribute(d object, key string) any {
 	case "deregistration_delay.connection_termination.enabled":
 		return strings.Contains(protocol, "UDP")
 	}
+	// Each entry is a key suffix and its default. The first match wins.
 	for _, word := range words(`http2.enabled=true server.enabled=true connection_termination.enabled=true enabled=false
 		idle_timeout.timeout_seconds=60 keep_alive.seconds=3600 idle_timeout.seconds=350 delay.timeout_seconds=300
 		cookie.duration_seconds=86400 seconds=0 per_subnet=0 mitigation_mode=defensive processing.mode=append

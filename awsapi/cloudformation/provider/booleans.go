@@ -49,6 +49,7 @@ func (j *job) checkBooleans() {
 		return
 	}
 	j.kind.mapInvalidBooleans(j.Properties, func(path string, v any) any {
+		// Tolerate an invalid value that the previous version already had.
 		if j.Previous == nil || !slices.Contains(texts(get(j.Previous.Properties, path)), text(v)) {
 			j.fail("The value '%s' of %s is not a boolean. Use true or false.", errs.Clip(text(v)), path)
 		}

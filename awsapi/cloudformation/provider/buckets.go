@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
+// bucketTypes declares the S3 resource types, in the call notation of doc.go.
 func bucketTypes() resources {
 	bucket := &resource{
 		service: "s3", name: "BucketName", length: 63, id: "{BucketName}",
@@ -91,6 +92,7 @@ func bucketTypes() resources {
 func describeBucket(j *job) any {
 	env, name := j.provider.env, text(j.value("{id}"))
 	owner, err := env.Buckets.Owner(j.ctx, name)
+	// An invalid name is treated like a bucket that does not exist.
 	if errs.KindOf(err) != errs.Invalid {
 		j.err = err
 	}
@@ -125,6 +127,7 @@ func checkpointPublicAccessBlock(j *job) {
 	}
 	j.try("AccessDenied", func() {
 		actual := j.do("GetPublicAccessBlock Bucket={id} ignore=NotFound > Document." + publicAccessBlock)
+		// The checkpoint is "absent", or "present" followed by the enabled flags.
 		state := []string{"absent"}
 		if actual != nil {
 			state = []string{"present"}
@@ -169,6 +172,7 @@ var innerCapital = regexp.MustCompile(`\B[A-Z]`)
 
 // deriveBucket converts the properties to the form of S3's XML documents.
 func deriveBucket(j *job, p object) {
+	// Without a name in the template, p holds a generated one, which S3 needs in lowercase.
 	if isEmpty(j.Properties["BucketName"]) {
 		p["BucketName"] = strings.ToLower(text(p["BucketName"]))
 		if p["BucketNamespace"] == "account-regional" || p["BucketNamePrefix"] != nil {

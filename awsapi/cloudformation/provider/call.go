@@ -39,6 +39,7 @@ func parseCall(service, line string) call {
 			c.options[name] = value
 			continue
 		}
+		// Expand the shorthand A.B|default to A.B={B|default}.
 		if !explicit && unicode.IsUpper(rune(word[0])) {
 			name, _, _ = strings.Cut(word, "|")
 			value = "{" + word[strings.LastIndexByte(name, '.')+1:] + "}"
@@ -150,6 +151,8 @@ func (j *job) variable(name string, scope object) any {
 	case "id":
 		return cmp.Or(j.ID, j.Memo[memoID])
 	case "1", "2", "3", "4":
+		// Split into as many parts as the type's ID pattern has, so that the last may contain "|". Missing parts are
+		// nil.
 		parts := strings.SplitN(cmp.Or(j.ID, j.Memo[memoID]), "|", max(2, strings.Count(j.kind.id, "|{")+1))
 		return firstNonEmpty(append(parts, "", "", "")[name[0]-'1'])
 	case "basename":
@@ -215,6 +218,7 @@ func (j *job) perform(c call) (result any) {
 	if o["removed"] != "" {
 		o["ignore"] += ",NotFound"
 	}
+	// The loop assigns j.items, which binds {item} for j.members.
 	for _, j.items = range j.itemsOf(c) {
 		in := j.members(c)
 		j.retry(o["retry"], retryTime, func() {
@@ -244,9 +248,11 @@ func (j *job) itemsOf(c call) (items []any) {
 		have := list(j.value(c.options["have"]))
 		items = slices.DeleteFunc(items, func(item any) bool {
 			has := slices.ContainsFunc(have, func(other any) bool { return stack.Covers(item, other) })
+			// Skip additions that already exist and removals that are already gone.
 			return has == (c.options["added"] != "")
 		})
 	}
+	// A call that uses {items} sends the whole list in one request.
 	if len(items) > 0 && slices.ContainsFunc(c.members, func(m [2]string) bool { return containsAny(m[1], "{items") }) {
 		return []any{items}
 	}

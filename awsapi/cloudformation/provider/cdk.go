@@ -64,6 +64,7 @@ func (p *Provider) cdkTypes() map[string]*stack.Type {
 		Check: checkFunction, HasAttribute: func(name string) bool { return name == "Arn" },
 		Create: p.step(nil, func(j *job) { j.ID = j.Stack.Name + "-" + j.LogicalID }),
 		Apply: p.step(nil, func(j *job) {
+			// The empty callback only checks that the role can be passed and assumed.
 			j.asRole("lambda:CreateFunction", j.ID, j.given["Role"], func(*job) {})
 			j.Attributes["Arn"] = j.value("arn:aws:lambda:{region}:{account}:function:{id}")
 			j.addStatusReason("No Lambda function was created: the server emulates this CDK function, using its role.")
@@ -104,6 +105,7 @@ func (r cdkResource) check(t *template.Template, logicalID string, spec *stack.S
 
 // asFunction calls f with the role of the function that the ServiceToken names.
 func (j *job) asFunction(f func(*job)) {
+	// The emulated function's ARN ends in "-" and its logical ID.
 	function, err := j.provider.stacks.Resource(j.ctx, j.Stack, after(j.given["ServiceToken"], "-"))
 	j.err = err
 	if function == nil || function.Current == nil {
@@ -185,6 +187,7 @@ func putNotifications(j *job, wanted any) {
 	if !isSet(firstNonEmpty(j.given["Managed"], true)) {
 		present = j.do("s3:GetBucketNotificationConfiguration Bucket={id} > Document.NotificationConfiguration")
 	}
+	// The stack recognizes its own notifications by this ID prefix.
 	all, own := copyOf(present), j.Stack.ID+"-"
 	for _, name := range words("QueueConfiguration TopicConfiguration") {
 		others := slices.DeleteFunc(list(all[name]), func(c any) bool {

@@ -19,6 +19,7 @@ func (j *job) checkpoint(state []string, keys ...string) {
 	}
 	for _, key := range keys {
 		if _, saved := j.checkpointed(key); !saved {
+			// Epoch identifies the rollback target, so checkpoints for earlier targets are ignored.
 			j.Memo[key] = fmt.Sprint(j.Stack.Epoch, ":", strings.Join(state, " "))
 			j.wait("the commit")
 		}

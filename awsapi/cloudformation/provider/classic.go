@@ -7,6 +7,7 @@ import (
 
 const classic = " LoadBalancerName={id} "
 
+// classicTypes declares the Classic Load Balancer resource types, in the call notation of doc.go.
 func classicTypes() resources {
 	const (
 		modify     = "ModifyLoadBalancerAttributes" + classic + "LoadBalancerAttributes."
@@ -106,6 +107,7 @@ func applyPolicies(j *job) {
 	}
 	stale := without(j.old["AllPolicies"], j.given["AllPolicies"], "")
 	unbound := without(j.old["Bindings"], j.given["Bindings"], "Key")
+	// Any port may use a stale policy, so unbind them all; they are bound again below.
 	if len(stale) > 0 {
 		unbound = slices.Concat(unbound, list(j.given["Bindings"]))
 	}

@@ -1,5 +1,6 @@
 package provider
 
+// instanceTypes declares the EC2 compute resource types, in the call notation of doc.go.
 func instanceTypes() resources {
 	return resources{
 		instanceType: instanceResource(), "AWS::EC2::LaunchTemplate": launchTemplateResource(),
@@ -29,10 +30,12 @@ func instanceTypes() resources {
 // storePrivateKey saves a new key pair's private key in Parameter Store, as AWS does. If the CreateKeyPair response was
 // lost, the pair is recreated, which is safe because nothing uses it yet.
 func storePrivateKey(j *job) {
+	// There is no private key to store on an update or for an imported key.
 	if j.Previous != nil || j.given["PublicKeyMaterial"] != nil {
 		return
 	}
 	const name = " Name=/ec2/keypair/{now.KeyPairId}"
+	// The Memo, the resource's persistent state, holds the private key from creation until it is stored.
 	if j.Memo[memoSecret] == "" {
 		j.do("ssm:DeleteParameter ignore=NotFound"+name, "DeleteKeyPair KeyName={id}")
 		j.create()

@@ -70,6 +70,7 @@ func asStrings(v any) any {
 
 // request publishes the request of the step, unless that has been done.
 func (j *job) request(kind string) {
+	// The step ID is part of the response URL, so it must be redacted.
 	j.AddSecret(j.StepID)
 	if j.Memo[memoSent] == j.StepID {
 		return
@@ -140,6 +141,7 @@ func (j *job) applyCustom() {
 	}
 	j.Replaced, j.ID = id != j.ID, id
 	j.Attributes, j.Confidential = copyOf(get(response, "Data")), nil
+	// The attribute named "" would override the resource's Ref.
 	delete(j.Attributes, "")
 	if isSet(get(response, "NoEcho")) {
 		j.Confidential = template.Names(j.Attributes)

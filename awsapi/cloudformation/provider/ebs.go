@@ -6,6 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/ids"
 )
 
+// volumeTypes declares the EBS, DLM and Recycle Bin resource types, in the call notation of doc.go.
 func volumeTypes() resources {
 	return resources{
 		"AWS::EC2::Volume": volumeResource(),
@@ -21,6 +22,7 @@ func volumeTypes() resources {
 			update: calls{"EnableSnapshotBlockPublicAccess *"},
 			remove: calls{"DisableSnapshotBlockPublicAccess"},
 			describe: func(j *job) any {
+				// The unblocked state counts as a resource that does not exist.
 				return without(j.do("GetSnapshotBlockPublicAccessState"), object{"State": "unblocked"}, "State")
 			},
 		},

@@ -6,6 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
+// fleetTypes declares the fleet and capacity reservation resource types, in the call notation of doc.go.
 func fleetTypes() resources {
 	const config = "SpotFleetRequestConfigData"
 	return resources{
@@ -38,6 +39,7 @@ func fleetTypes() resources {
 				}
 			},
 			observe: func(j *job, d object) {
+				// Only TargetCapacity is checked for drift.
 				d[config] = j.given[config]
 				set(d, config+".TargetCapacity", get(d, "SpotFleetRequestConfig.TargetCapacity"))
 			},

@@ -2,6 +2,7 @@ package provider
 
 import "time"
 
+// gatewayTypes declares the gateway, endpoint and peering resource types, in the call notation of doc.go.
 func gatewayTypes() resources {
 	const natAddresses = "now.NatGatewayAddresses.IsPrimary=false"
 	return resources{
@@ -90,6 +91,7 @@ func applyAddressCount(j *job) {
 	if j.Previous == nil || !j.changed("SecondaryPrivateIpAddressCount") {
 		return
 	}
+	// Select the secondary addresses that have no Elastic IP.
 	secondary := get(j.describeExisting(), "NatGatewayAddresses.IsPrimary=false.AllocationId=.PrivateIp")
 	have := without(secondary, j.given["SecondaryPrivateIpAddresses"], "")
 	var want int

@@ -88,6 +88,8 @@ func identityTypes() resources {
 			"RemoveUserFromGroup GroupName={item.Parent} UserName={item.Name}").resource("iam", "GroupName Users"),
 		"AWS::IAM::AccessKey": {
 			service: "iam", newID: func() string { return "AKIA" + rand.Text()[:16] }, imported: "-", handled: "Serial",
+			// The secret is chosen and saved before the call, because IAM cannot return it again if the response is
+			// lost.
 			prepare: func(j *job) { j.Memo[memoSecret] = (rand.Text() + strings.ToLower(rand.Text()))[:40] },
 			create:  calls{"CreateAccessKey UserName if={UserName}"},
 			update:  calls{"UpdateAccessKey UserName AccessKeyId={id} Status|Active"},
@@ -202,6 +204,7 @@ const (
 // addPolicyVersion makes a changed PolicyDocument the default version. At IAM's limit of five versions, it first
 // deletes the oldest non-default one.
 func addPolicyVersion(j *job) {
+	// Skip a new policy, an unchanged document, and a version that an earlier attempt already added.
 	if j.Previous == nil || !j.changed("PolicyDocument") ||
 		unescape(j.do(defaultVersion)) == text(j.given["PolicyDocument"]) {
 		return

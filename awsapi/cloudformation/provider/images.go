@@ -37,6 +37,7 @@ func (j *job) publishedImage(parameter string) string {
 // localImage maps a template's ImageId to a local image id. An image that the account can see is never replaced.
 func (j *job) localImage(given string) string {
 	if name, ok := strings.CutPrefix(given, "resolve:ssm:"); ok && imageParameter.MatchString(name) {
+		// publishedImage("") is the operator's default image. Other parameters are left for EC2 to resolve.
 		if id := j.publishedImage(name); id != "" && id == j.publishedImage("") {
 			return id
 		}

@@ -168,6 +168,7 @@ func observeInstance(j *job, d object) {
 			}
 			return opt.Value(g.GroupId)
 		})
+		// Omit the groups that the template lists only under SecurityGroups.
 		return except(groups, except(p.SecurityGroups, p.SecurityGroupIDs))
 	})
 	attribute := func(name string) *ec2.InstanceAttribute {

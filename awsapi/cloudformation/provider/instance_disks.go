@@ -54,12 +54,14 @@ func checkLaunchDefaults(j *job) {
 	const advice = " Restore the template's value, or give the instance a new logical ID to replace it."
 	old, want := stored[instanceProperties](j, j.old), desired[instanceProperties](j)
 	hibernates := opt.Value(opt.Value(current[ec2.Instance](j).HibernationOptions).Configured)
+	// outstanding is non-nil if the template changes a value to one that the resource does not have.
 	if outstanding(old.HibernationOptions.Configured, want.HibernationOptions.Configured, &hibernates) != nil {
 		j.fail("The HibernationOptions of an instance cannot be changed." + advice)
 	}
 	before := disksByDevice(old.BlockDeviceMappings)
 	for device, disk := range disksByDevice(want.BlockDeviceMappings) {
 		was := before[device]
+		// Exclude these two fields from the comparison.
 		was.DeleteOnTermination, was.Encrypted = disk.DeleteOnTermination, disk.Encrypted
 		if attached := attachedDisk(j, device); attached != nil && differs(was, disk) {
 			have := opt.Value(describeVolume(j, opt.Value(attached.VolumeId)))
@@ -85,6 +87,7 @@ func (u *instanceUpdate) updateDeleteOnTermination() {
 		}
 	}
 	u.checkpoint(kept, memoStable)
+	// Without a checkpoint, the update being rolled back never changed the flags.
 	if _, begun := u.checkpointed(memoStable); !begun {
 		return
 	}
@@ -93,6 +96,7 @@ func (u *instanceUpdate) updateDeleteOnTermination() {
 	for _, device := range template.Names(old, want) {
 		flag := newValue(old[device].DeleteOnTermination, want[device].DeleteOnTermination,
 			func() bool { return u.deletedByDefault(device) })
+		// During a rollback, stableState lists the devices whose flag was off before the update.
 		if flag != nil && slices.Contains(u.stableState(), device) {
 			flag = new(false)
 		}
@@ -143,6 +147,7 @@ func settleVolumes(j *job) {
 		}
 		return ""
 	}
+	// Detach the volumes removed from the template, then attach the added ones.
 	for _, v := range missingFrom(want, old, itself) {
 		if status(v) == "attached" {
 			j.call(&ec2.DetachVolumeRequest{InstanceId: &j.ID, Device: &v.Device, VolumeId: &v.VolumeID})

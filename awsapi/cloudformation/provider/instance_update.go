@@ -47,6 +47,7 @@ func updateInstance(j *job, old, want *instanceProperties) {
 	if len(offline) > 0 {
 		j.call(&ec2.StopInstancesRequest{InstanceIds: []string{j.ID}})
 		if opt.Value(opt.Value(u.instance().State).Name) != "stopped" {
+			// wait sets j.err, so the calls below are skipped until the step runs again.
 			j.wait("the instance to stop")
 		}
 	}
@@ -296,6 +297,7 @@ func (u *instanceUpdate) updateProfile() {
 		inherited := opt.Value(u.inherited().IamInstanceProfile)
 		return opt.Value(cmp.Or(inherited.Arn, inherited.Name))
 	})
+	// Compare by name, since the template may give a name or an ARN. An empty *want means no profile.
 	if want == nil || after(*want, "/") == after(opt.Value(opt.Value(u.instance().IamInstanceProfile).Arn), "/") {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
+// interfaceTypes declares the Elastic IP and network interface resource types, in the call notation of doc.go.
 func interfaceTypes() resources {
 	const modify = "ModifyNetworkInterfaceAttribute NetworkInterfaceId={id} "
 	return resources{
@@ -54,6 +55,8 @@ func interfaceTypes() resources {
 			find: "DescribeNetworkInterfaces NetworkInterfaceIds={NetworkInterfaceId} if={NetworkInterfaceId}" +
 				" > NetworkInterfaces.Attachment.InstanceId={InstanceId}.AttachmentId",
 			derive: func(_ *job, p object) {
+				// On creation the old properties are empty. Leaving them so makes the default count as a change, which
+				// update then applies.
 				if len(p) > 0 {
 					p["DeleteOnTermination"] = firstNonEmpty(p["DeleteOnTermination"], true)
 				}
@@ -107,6 +110,7 @@ func applyAddresses(j *job) {
 			continue
 		}
 		have, wanted := get(j.describeExisting(), kind.path), get(j.given, kind.path)
+		// unnamed holds the secondary addresses that the template does not list; count of them are kept.
 		unnamed := without(without(have, wanted, ""), j.describeExisting()["PrivateIpAddress"], "")
 		request := kind.action + " NetworkInterfaceId={id} if={item} "
 		j.with(unnamed[min(max(count, 0), len(unnamed)):], "Unassign"+request+name+"={item}")

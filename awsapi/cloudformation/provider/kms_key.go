@@ -69,6 +69,7 @@ func createKey(j *job, p *keyProperties) string {
 		request.Tags = append(request.Tags, t.forKMS())
 	}
 	j.call(request)
+	// The key ID was chosen by newID and saved before the call.
 	return j.Memo[memoID]
 }
 
@@ -109,6 +110,7 @@ func updateKeyState(j *job, old, want *keyProperties) {
 		j.call(&kms.EnableKeyRequest{KeyId: j.ID})
 	}
 	switch {
+	// A rollback skips the rotation of a disabled key rather than fail.
 	case !rotate, j.RollingBack && !opt.Value(current[kms.KeyMetadata](j).Enabled):
 	case want.rotation() == nil:
 		j.call(&kms.DisableKeyRotationRequest{KeyId: j.ID})

@@ -93,6 +93,7 @@ func updateLaunchTemplate(j *job, old, want *launchTemplateProperties) {
 	}
 	switch {
 	case j.err != nil:
+	// Returning to the stack's last stable version restores the number reported then.
 	case j.Stable != nil:
 		j.Attributes[latestVersionNumber] = j.Stable.Attributes[latestVersionNumber]
 	case added != nil && !j.RollingBack:

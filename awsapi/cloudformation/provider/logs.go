@@ -1,5 +1,6 @@
 package provider
 
+// logTypes declares the CloudWatch Logs resource types, in the call notation of doc.go.
 func logTypes() resources {
 	const group, arn = " LogGroupName={id} ", " ResourceArn={now.LogGroupArn} "
 	return resources{

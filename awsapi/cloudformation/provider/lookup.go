@@ -124,6 +124,7 @@ func (j *job) parameter(name string, secure bool) any {
 
 // secret resolves SECRET:SecretString:KEY:STAGE:VERSION, where all parts but the first may be empty or missing.
 func (j *job) secret(reference string) any {
+	// Pad so that missing parts read as "". n is the number of parts in SECRET, which may be an ARN.
 	parts, n := append(strings.Split(reference, ":"), make([]string, 11)...), 1
 	if parts[0] == "arn" {
 		n = 7
@@ -155,6 +156,7 @@ func objectAt(u *url.URL, domains []string) (bucket, key string) {
 		return match[1], path
 	}
 	for _, domain := range domains {
+		// The longest matching domain wins.
 		if name, ok := strings.CutSuffix(host, "."+domain); ok && (bucket == "" || len(name) < len(bucket)) {
 			bucket = name
 		}
@@ -173,6 +175,7 @@ func (j *job) object(location string) string {
 		j.fail("TemplateURL must be a supported URL.")
 		return ""
 	}
+	// The range is inclusive, so it reads one extra byte, which reveals an oversized template.
 	in := object{"Headers": object{"Range": "bytes=0-" + strconv.Itoa(template.MaxBytes)}}
 	in["Bucket"], in["Key"] = objectAt(u, j.provider.env.Domains)
 	set(in, "Query.versionId", firstNonEmpty(u.Query().Get("versionId")))

@@ -96,6 +96,7 @@ func isHarmless(v any, harmless []string) bool {
 
 // input returns the input of Router.Invoke for an action.
 func (m *model) input(action string, members object) (any, error) {
+	// S3 request bodies are XML, except for bucket policies, which are JSON.
 	if body, ok := members["Body"].(object); ok && m.route == "s3" && action != "PutBucketPolicy" {
 		members["Body"] = string(appendElements(nil, body))
 	}
@@ -181,6 +182,7 @@ func assignScalar(to any, s string) bool {
 		*to, err = strconv.ParseInt(strings.TrimSuffix(s, ".0"), 10, 64)
 	case *float64:
 		*to, err = strconv.ParseFloat(s, 64)
+		// Reject NaN and infinities.
 		return err == nil && math.Abs(*to) <= math.MaxFloat64
 	case *[]byte:
 		*to, err = base64.StdEncoding.DecodeString(s)

@@ -1,5 +1,6 @@
 package provider
 
+// monitoringTypes declares the CloudWatch resource types, in the call notation of doc.go.
 func monitoringTypes() resources {
 	alarm := func(kind string) *resource {
 		return &resource{

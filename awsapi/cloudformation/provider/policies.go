@@ -46,6 +46,7 @@ func (p *Provider) step(kind *resource, f func(*job)) stack.Step {
 func (p *Provider) withPolicies(name string, kind *resource, t *stack.Type) *stack.Type {
 	apply, replaces := t.Apply, t.Replaces
 	t.Apply = p.step(kind, func(j *job) {
+		// settle runs the type's own Apply until it has succeeded once in this step, and reports whether it has.
 		settle := func() bool {
 			if j.err == nil && j.Memo[memoSettled] != j.StepID {
 				if j.err, j.described = apply(j.ctx, j.Request), nil; j.err == nil {
@@ -54,6 +55,7 @@ func (p *Provider) withPolicies(name string, kind *resource, t *stack.Type) *sta
 			}
 			return j.err == nil
 		}
+		// Previous is nil while the resource is being created.
 		if name == groupType && j.Previous != nil {
 			j.updateGroup(settle)
 		} else if settle() && j.Previous == nil && get(j.CreationPolicy, "ResourceSignal") != nil {
@@ -139,6 +141,7 @@ func (f form) check(v any, at ...string) (problems []template.Problem) {
 	refuse := func(message string, more ...string) {
 		problems = append(problems, template.Problem{Path: slices.Concat(at, more), Message: message})
 	}
+	// An opaque value stands for one that is unknown or hidden, so it cannot be checked.
 	_, opaque := v.(template.Opaque)
 	switch members, isObject := v.(object); {
 	case v == nil && f.required:

@@ -102,6 +102,7 @@ func (p *Provider) Invoke(ctx context.Context, r *stack.Request, service, action
 
 func kindOf(f *awshttp.Failure) errs.Kind {
 	switch {
+	// These count as Invalid even with a 5xx status, so that the step fails instead of retrying.
 	case containsAny(f.Code, "Insufficient,NotImplemented"):
 	case f.Status >= 500, containsAny(f.Code, "Throttling,RequestLimitExceeded,ConcurrentModification,OperationAborted"):
 		return errs.Unavailable

@@ -50,6 +50,7 @@ func (j *job) description(more calls) object {
 			d[c.options["as"]] = j.perform(c)
 		}
 	}
+	// A view has the syntax of a call without an action, hence the leading space.
 	for _, member := range parseCall("", " "+j.kind.view).members {
 		if name, hidden := strings.CutPrefix(member[0], "-"); hidden {
 			delete(d, name)
@@ -71,6 +72,7 @@ func (j *job) setAttributes(more ...string) object {
 	if j.err != nil {
 		return d
 	}
+	// The attribute named "" holds the Ref.
 	set(j.Attributes, "", d["Ref"])
 	for _, name := range j.kind.attributeNames {
 		if v := get(d, name); v != nil {
@@ -103,6 +105,7 @@ func (j *job) observed() object {
 		}
 		expected := j.given[name]
 		if name == j.kind.tags {
+			// Tags inherited from the stack are not compared.
 			inherited := without(stackTags(&j.Spec), pairs(written), "Key")
 			expected, actual = without(expected, inherited, "Key"), without(ownTags(actual), inherited, "Key")
 		}

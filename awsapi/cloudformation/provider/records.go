@@ -23,6 +23,7 @@ const (
 )
 
 func recordResource() *resource {
+	// {1} to {4} are the parts of the physical ID; see id below.
 	ownKey := func(j *job) string {
 		return recordKey(text(j.value("{2}")),
 			object{"Name": j.value("{1}"), "Type": j.value("{3}"), "SetIdentifier": j.value("{4}")})
@@ -53,6 +54,7 @@ func recordResource() *resource {
 			if strings.Count(id, "|") != 3 {
 				j.fail("The names of this resource must not contain '|'.")
 			}
+			// An empty Memo value marks the record as owned unconditionally.
 			j.Memo[ownKey(j)] = ""
 			applyRecords(j, object{recordKey(text(j.value("{2}")), j.given): j.given["Record"]}, j.old["Record"])
 			if j.err == nil {
@@ -96,6 +98,7 @@ func recordClaim(key string) string { return stack.Claim(recordType, key) }
 // reserveRecords claims the records that the resource does not own yet, and waits for the claims to commit. It fails if
 // one of those records already exists.
 func reserveRecords(j *job, keys []string) {
+	// Forget the records whose claim the resource does not hold.
 	for key, state := range j.Memo {
 		if state == ifClaimed && !slices.Contains(j.Claims, recordClaim(key)) {
 			delete(j.Memo, key)
@@ -122,6 +125,7 @@ func reserveRecords(j *job, keys []string) {
 func applyRecords(j *job, wanted object, previous any) {
 	keys, unchanged := template.Names(wanted), texts(previous)
 	reserveRecords(j, keys)
+	// Only the Memo keys that are JSON objects are records.
 	obsolete := slices.DeleteFunc(except(template.Names(j.Memo), keys), func(key string) bool { return key[0] != '{' })
 	changes := map[string]map[string][]any{} // keyed by zone and name
 	for _, key := range slices.Concat(obsolete, keys) {

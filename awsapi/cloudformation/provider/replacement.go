@@ -52,13 +52,15 @@ func (kind *resource) needsReplacement(property string, before, after *stack.Spe
 			return true
 		}
 		old, want := kind.canonical(before.Properties), kind.canonical(after.Properties)
+		// bindReplacement left the "never" paths out of kind.replacing, so nil here means no entry: any change replaces
+		// the resource.
 		condition := kind.replaceIf[path]
 		return !template.Equal(get(old, path), get(want, path)) && (condition == nil || condition(old, want))
 	})
 }
 
-// canonical returns a normalized copy of properties, so that equivalent values compare equal. It omits defaults, empty
-// values, and the unsupported fields that are accepted because they have no effect.
+// canonical returns a copy of properties, normalized by the type's schema and supported paths in c, so that equivalent
+// values compare equal. It omits defaults, empty values, and unsupported fields that have no effect.
 func (c *coverage) canonical(properties object) object {
 	return copyOf(c.canonicalValue("", properties))
 }
@@ -131,7 +133,8 @@ func (j *job) checkFixed() {
 	}
 	for _, name := range j.kind.fixed {
 		same := template.Equal(j.kind.canonicalValue(name, j.old[name]), j.kind.canonicalValue(name, j.given[name]))
-		// A rollback may come before the update has been tried at all.
+		// Allow the change while the whole stack rolls back, which may happen before this update was tried. Also allow
+		// a return to the original values, whose hash the rejected update saves below.
 		if !same && !j.Stack.Undoing() && j.Memo[memoFixed] != fixed(j.given) {
 			j.Memo[memoFixed] = fixed(j.old)
 			j.fail("The property %s of %s cannot be changed. Restore its value, or give the resource a new logical ID "+

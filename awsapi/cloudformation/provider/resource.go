@@ -153,6 +153,7 @@ func (kind *resource) readable() bool { return kind.read != nil || kind.describe
 // generatedName returns a name in AWS's format, STACK-LOGICALID-SUFFIX. It is stable for the life of a physical
 // resource.
 func generatedName(r *stack.Request, length int) string {
+	// Reserve two hyphens and the 12-character suffix. The stack name and logical ID share the rest.
 	left := length - 14
 	prefix := r.Stack.Name[:min(len(r.Stack.Name), max(left/2, left-len(r.LogicalID)))]
 	return fmt.Sprintf("%s-%.*s-%.12s", strings.TrimRight(prefix, "-"), left-len(prefix), r.LogicalID, r.Token)
@@ -198,6 +199,7 @@ func (j *job) reset(p object, defaults string) {
 	for _, word := range words(defaults) {
 		path, value, _ := strings.Cut(word, "=")
 		if j.Previous != nil && get(j.Previous.Properties, path) != nil && get(p, path) == nil {
+			// No property is named "absent", so the expression yields its default, with [] as an empty list.
 			set(p, path, j.value("{absent|"+value+"}"))
 		}
 	}

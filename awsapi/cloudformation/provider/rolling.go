@@ -61,6 +61,7 @@ func (j *job) updateGroup(settle func() bool) {
 	r := roller{job: j, policy: get(j.UpdatePolicy, "AutoScalingRollingUpdate")}
 	_ = json.Unmarshal([]byte(j.Memo[memoRollout]), &r.rollout) // absent before the first update
 	defer func() { j.Memo[memoRollout] = text(r.rollout) }()
+	// On the step's first run, only plan, so that the plan commits before anything changes.
 	if r.Step != j.StepID {
 		r.plan()
 		j.markPending()
@@ -188,6 +189,7 @@ func (r *roller) begin() {
 
 func outdated(member, group any) bool {
 	differs := func(path string) bool { return get(member, path) != get(group, path) }
+	// $Latest and $Default parse as 0, so launch templates are compared only for a numbered version.
 	return differs("LaunchConfigurationName") || number(get(group, "LaunchTemplate.Version")) > 0 &&
 		(differs("LaunchTemplate.LaunchTemplateId") || differs("LaunchTemplate.Version"))
 }
@@ -316,6 +318,7 @@ func (r *roller) planBatch(old []any) {
 	suspects := slices.DeleteFunc(slices.Clone(old), func(m any) bool {
 		return inService(m) && !slices.Contains(r.Suspects, idOf(m))
 	})
+	// spare is how many instances can be terminated without going below MinInstancesInService.
 	spare := len(r.members()) - pendingIn(r.members()) - number(get(r.policy, "MinInstancesInService"))
 	if len(suspects) > 0 {
 		old, spare = suspects, max(spare, pendingIn(suspects))

@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/opt"
 )
 
+// scalingTypes declares the Auto Scaling resource types, in the call notation of doc.go.
 func scalingTypes() resources {
 	const (
 		group = " AutoScalingGroupName={id} "

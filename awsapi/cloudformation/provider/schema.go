@@ -20,6 +20,7 @@ type schema map[string][]string
 
 func readSchemas() map[string]schema {
 	all := map[string]schema{}
+	// The first block is the file's header.
 	for _, block := range strings.Split(schemaText, "\n\n")[1:] {
 		name, lines, _ := strings.Cut(block, "\n")
 		all[name] = schema{}
@@ -122,6 +123,7 @@ func (kind *resource) bindCall(line string, models map[string]*model) (uses []st
 		use(path, nil)
 	}
 	for _, path := range append(pathsIn(c.options["if"]+c.options["unless"], ""), words(items)...) {
+		// The empty struct marks the path as supported without any of its subpaths.
 		use(path, reflect.TypeFor[struct{}]())
 	}
 	return uses
@@ -165,6 +167,7 @@ func (m *model) typeAt(t reflect.Type, path string) reflect.Type {
 // support marks a path as supported, along with the subpaths for which t has fields. Any type but a structure accepts
 // all subpaths.
 func (c *coverage) support(path string, m *model, t reflect.Type) {
+	// Mark the path and all its ancestors.
 	for i, letter := range path + "." {
 		if letter == '.' {
 			c.supported[path[:i]] = true
@@ -199,6 +202,7 @@ func (c *coverage) check(_ *template.Template, _ string, spec *stack.Spec) (prob
 		switch count += len(items); {
 		case isList && count > maxItems:
 			refuse(at, "the lists of a resource may have "+strconv.Itoa(maxItems)+" items")
+		// The schema lists no fields here, so any value is accepted.
 		case known == nil:
 		case isList:
 			for i, item := range items {

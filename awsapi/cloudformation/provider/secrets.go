@@ -6,6 +6,7 @@ import (
 	"strings"
 )
 
+// secretTypes declares the KMS, SSM and Secrets Manager resource types, in the call notation of doc.go.
 func secretTypes() resources {
 	const parameter = "ResourceType=Parameter ResourceId={id}"
 	return resources{
@@ -32,6 +33,7 @@ func secretTypes() resources {
 			},
 			settle: func(j *job) {
 				j.Confidential = nil
+				// Shown masks secrets, so a value that differs there is secret.
 				if text(j.Shown()["Value"]) != text(j.given["Value"]) {
 					j.Confidential = []string{"Value"}
 				}
@@ -68,6 +70,7 @@ func secretTypes() resources {
 			update: calls{"PutResourcePolicy *"},
 			remove: calls{"DeleteResourcePolicy SecretId={id}"},
 			describe: func(j *job) any {
+				// A response without a policy counts as a resource that does not exist.
 				return without(j.do("GetResourcePolicy SecretId={id}"), object{}, "ResourcePolicy")
 			},
 		},
@@ -91,6 +94,7 @@ func secretVersion(j *job, stage string) string {
 // that a rollback can restore the earlier password, instead of generating a third one.
 func generateSecret(j *job) {
 	options := j.given["GenerateSecretString"]
+	// During a rollback, stable holds the ID of the version that was current before the update.
 	stable := j.stableState()
 	if options == nil || !j.changed("GenerateSecretString") && len(stable) == 0 {
 		return
@@ -106,12 +110,15 @@ func generateSecret(j *job) {
 		return
 	}
 	if j.RollingBack && j.Previous != nil {
+		// Without a checkpoint, restore AWSPREVIOUS only if the current version's ID shows that the failed update wrote
+		// it.
 		if old := j.Previous.Shown()["GenerateSecretString"]; old != nil && strings.HasPrefix(current, hash(old)) ||
 			j.old["SecretString"] != nil && strings.HasPrefix(current, "stack-") {
 			j.with(object{"MoveToVersionId": previous, "RemoveFromVersionId": current}, restore)
 		}
 		return
 	}
+	// An earlier attempt of this step already wrote the version.
 	if current == version {
 		return
 	}

@@ -257,6 +257,7 @@ func createIngressRule(j *job, p *ruleProperties) (id string) {
 	request := &ec2.DescribeSecurityGroupsRequest{GroupIds: ids, GroupNames: names}
 	group := opt.Value(head(fetch[ec2.DescribeSecurityGroupsResult](j, request).SecurityGroups))
 	for _, r := range findRules(j, where("group-id", opt.Value(group.GroupId))) {
+		// Standalone rules carry stack tags; inline rules do not.
 		inline := owningStack(group.Tags) == j.Stack.ARN && owningStack(r.Tags) == ""
 		if inline && describedRule(r).identity() == want.identity() {
 			j.Memo[memoShared] = "true"

@@ -176,6 +176,7 @@ func remainingDefaultRules(j *job) []rule {
 // restoreRules reverts applyRules. It adds no rule that the group lacked before, and removes none that it had.
 func restoreRules(j *job, old, want *securityGroupProperties) {
 	key := memoStepRules
+	// Stable is set when returning to the stack's last stable version, rather than undoing only the last update.
 	if j.Stable != nil {
 		key = memoStable
 	}

@@ -96,6 +96,7 @@ func (to recipient) accept(r *stack.Resource) (*stack.Physical, error) {
 func (p *Provider) recipientAt(ctx context.Context, url string) (to recipient, r *stack.Resource, err error) {
 	_, rest, _ := strings.Cut(url, signalPath)
 	parts := strings.Split(rest, "/")
+	// See signalPath for the layout. An account ID has 12 digits.
 	if len(parts) != 4 || len(parts[0]) != 12 || len(rest) > 400 {
 		return to, nil, errNoRecipient()
 	}
@@ -123,6 +124,7 @@ func (p *Provider) PutSignal(ctx context.Context, path, body string) error {
 		UniqueID: text(get(d, "UniqueId")), Success: get(d, "Status") == "SUCCESS", Reason: text(get(d, "Reason")),
 		Data: text(get(d, "Data")),
 	}
+	// A custom resource's response is stored whole, under the secret, which is its step ID.
 	if r.Type != handleType {
 		signal.UniqueID, signal.Data, failure = to.secret, body, "FAILED"
 	}
@@ -208,6 +210,7 @@ func (j *job) evaluateSignals(got []stack.Signal, simulated []string, count int,
 	percent := firstNonEmpty(get(j.CreationPolicy, "AutoScalingCreationPolicy.MinSuccessfulInstancesPercent"), 100)
 	failed := slices.DeleteFunc(slices.Clone(all), func(s stack.Signal) bool { return s.Success })
 	needed, successes := percentOf(count, percent), len(all)-len(failed)
+	// lost means that too many signals have failed for the required share to be reached.
 	switch lost := len(failed) > count-needed; {
 	case !lost && len(all) < count && j.Elapsed < timeout:
 		j.markPending()
@@ -243,6 +246,7 @@ func signalOf(all []stack.Signal, id string) *stack.Signal {
 // awaitCondition waits for a wait condition's signals, which arrive at its Handle or, without one, through
 // SignalResource.
 func (j *job) awaitCondition() {
+	// A wait condition waits only when it is created.
 	if j.Previous != nil {
 		return
 	}

@@ -34,6 +34,7 @@ func (j *job) state(description object) string {
 
 // undoing reports whether a deletion is rolling back a creation.
 func (j *job) undoing() bool {
+	// An empty memoApplied means that the creation never finished.
 	return j.RollingBack || j.Memo[memoApplied] == "" || j.Stack.Undoing()
 }
 
@@ -54,6 +55,7 @@ func (j *job) prepare() {
 		return
 	case kind.id != "":
 		j.Memo[memoID] = text(j.value(kind.id))
+		// "|" separates the parts of a composite ID.
 		if bars := strings.Count(kind.id, "|{"); bars > 0 && strings.Count(j.Memo[memoID], "|") != bars {
 			j.fail("The names of this resource must not contain '|'.")
 		}
@@ -63,6 +65,7 @@ func (j *job) prepare() {
 		}
 		return
 	}
+	// A generated name contains the resource's unique token, so it cannot be taken.
 	generated := kind.name != "" && strings.Contains(strings.ToUpper(text(j.given[kind.name])), j.Token[:12])
 	if generated || kind.unchecked || !kind.readable() {
 		return
@@ -76,6 +79,7 @@ func (j *job) prepare() {
 	}
 }
 
+// claim returns the key that reserves the resource's ID or unique value against other stack resources.
 func (j *job) claim() string {
 	return stack.Claim(j.Type, cmp.Or(j.Memo[memoID], text(j.value(j.kind.unique))))
 }
@@ -113,6 +117,7 @@ func (j *job) findByTags() (ids []string) {
 			slices.Concat(where("tag:"+stackIDTag, j.Stack.ARN), where("tag:"+logicalIDTag, j.LogicalID)))
 	}
 	read, created := parseCall("ec2", j.kind.read[0]), j.kind.create[len(j.kind.create)-1]
+	// The ID field is the last segment of the create call's result path, in the singular.
 	member := strings.TrimSuffix(created[strings.LastIndexAny(created, ". ")+1:], "s")
 	in, m := object{}, j.provider.models()["ec2"]
 	for _, name := range words("Filter Filters") {
@@ -141,6 +146,7 @@ func (j *job) create() {
 	if j.kind.newID != nil {
 		values.ID, values.Secret = text(j.value("{1}")), j.Memo[memoSecret]
 	}
+	// The context carries what the public API cannot: reserved tags, and an ID and secret chosen in advance.
 	j.ctx = preset.With(j.ctx, values)
 	var result string
 	if j.kind.construct != nil {
@@ -163,6 +169,7 @@ func (j *job) create() {
 // apply runs the update calls for the changed properties, waits for the resource to become ready, and sets its
 // attributes. It also runs after create.
 func (j *job) apply() {
+	// A pending step runs repeatedly; once its changes are made, it only waits.
 	if j.Memo[memoApplied] != j.StepID {
 		j.checkUpdate()
 		tolerated := ""
@@ -174,6 +181,7 @@ func (j *job) apply() {
 		}
 		for i, line := range j.kind.update {
 			if slices.ContainsFunc(j.kind.updateUses[i], func(name string) bool {
+				// After a creation (Previous is nil), skip the properties that the create calls already set.
 				return j.changed(name) && (j.Previous != nil || !slices.Contains(j.kind.createUses, name))
 			}) {
 				j.try(tolerated, func() { j.do(line) })
@@ -212,10 +220,11 @@ func stateReason(d object) string {
 func hash(v any) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text(v)))) }
 
 func (j *job) delete() {
+	// A shared resource belongs to another stack resource, and stays.
 	if j.Memo[memoShared] != "" {
 		return
 	}
-	// Tolerate denied reads, so that delete permission is enough to undo a creation.
+	// exists returns unreadable if the read is denied, so that delete permission is enough to undo a creation.
 	exists := func(unreadable bool) (found bool) {
 		denied := j.try("AccessDenied,Unauthorized,AuthorizationError", func() { found = j.describe() != nil })
 		return found || denied && unreadable

@@ -124,6 +124,7 @@ func deleteVolume(j *job, _ *volumeProperties) {
 // finds the snapshot by its description.
 func takeFinalSnapshot(j *job) {
 	if len(current[ec2.Volume](j).Attachments) > 0 && j.Elapsed < inUseTime { // the snapshot must have the last write
+		// wait sets j.err, so the calls below are skipped until the step runs again.
 		j.wait("the volume")
 	}
 	description := "Final snapshot of " + j.LogicalID + " (" + j.StepID + ")"

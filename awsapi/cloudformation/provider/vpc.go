@@ -241,6 +241,7 @@ func applyEntries(j *job) {
 		return
 	}
 	const resize = "ModifyManagedPrefixList PrefixListId={id} MaxEntries if={changed.MaxEntries}"
+	// Grow before adding entries, and shrink after removing them.
 	grows := number(j.given["MaxEntries"]) > number(j.describeExisting()["MaxEntries"])
 	if grows {
 		j.do(resize)

@@ -14,6 +14,7 @@ func zoneResource(noun string, r resource) *resource {
 	return &r
 }
 
+// zoneTypes declares the Route 53 resource types, in the call notation of doc.go.
 func zoneTypes() resources {
 	return resources{
 		"AWS::Route53::HostedZone": zoneResource("HostedZone", resource{

@@ -74,6 +74,7 @@ func New(cfg awshttp.Config, balancers *balancer.Service, api API) (*queryserver
 
 // dropEmpty removes empty top-level parameters. Terraform sends some instead of omitting them.
 func dropEmpty(name, value string) (string, string) {
+	// An empty PolicyNames is meaningful: it removes all policies.
 	if value == "" && !strings.Contains(name, ".") && name != "PolicyNames" {
 		return "", ""
 	}
@@ -122,6 +123,7 @@ func (c *Call) Within(ctx context.Context, attempt func() error) error {
 		return err
 	}
 	err := transact(ctx, c.Account(), func(tx *balancer.Tx) error {
+		// A conflict reruns the transaction, so reset the previous attempt's state.
 		c.Tx, c.Resource, c.AfterCommit, c.gone = tx, balancer.Resource{}, nil, false
 		return attempt()
 	})

@@ -98,6 +98,7 @@ func (c *Client) CallIAM(ctx context.Context, account, action string, form url.V
 
 func (c *Client) iam(ctx context.Context, account, action string, form url.Values) (iamResult, error) {
 	var out struct {
+		// The element's name depends on the action, as in CreateAccessKeyResult.
 		Result iamResult `xml:",any"`
 	}
 	err := c.CallIAM(ctx, account, action, form, &out)
@@ -147,6 +148,7 @@ func (c *Client) CreateAccessKey(ctx context.Context, account, name string, n Ne
 	default:
 		return AccessKey{}, err
 	}
+	// Without UserName, IAM creates the key for the caller, which is the root user.
 	out, err := c.iam(ctx, account, "CreateAccessKey", form)
 	out.AccessKey.AccountID = account
 	return out.AccessKey, err

@@ -31,6 +31,7 @@ type Deletion struct {
 // deleted is returned even if IAM no longer has it.
 func (h *handler) existingAccount(r *http.Request) (Account, *closure.Record, error) {
 	ctx, id := r.Context(), r.PathValue("id")
+	// Keep this error for later: it has the helpful message for an unknown account.
 	_, unknown := h.accountID(ctx, id)
 	if iam.CheckAccountID(id) != nil {
 		return Account{}, nil, unknown
@@ -43,6 +44,7 @@ func (h *handler) existingAccount(r *http.Request) (Account, *closure.Record, er
 	if err != nil && record.State != closure.Deleting {
 		return Account{}, nil, cmp.Or(unknown, err)
 	}
+	// If err is set, the deletion has already removed the account from IAM.
 	return Account{ID: id, Name: a.DisplayName, Email: a.Email, Closed: a.Closed || err != nil}, record, nil
 }
 

@@ -53,6 +53,7 @@ func (h *handler) createAccount(r *http.Request) (any, error) {
 	if err := readJSON(r, &n); err != nil {
 		return nil, err
 	}
+	// CreateUser below also creates the account, so first rule out an existing one.
 	if _, err := h.IAM.Account(ctx, n.AccountID); err == nil {
 		return nil, errs.New(errs.Exists, "",
 			"The account %s already exists; to add a user to it, run aws iam create-user.",

@@ -80,6 +80,7 @@ type auditedWriter struct {
 
 // serveAudited calls serve, and records the call if it may change something.
 func (h *handler) serveAudited(c *call, w http.ResponseWriter, serve func(http.ResponseWriter)) {
+	// Calls that are forwarded to IAM are recorded by the IAM front end.
 	if h.Audit == nil || c.route.Method == http.MethodGet || c.route.Action == callIAM {
 		serve(w)
 		return
@@ -87,6 +88,7 @@ func (h *handler) serveAudited(c *call, w http.ResponseWriter, serve func(http.R
 	a := &auditedWriter{ResponseWriter: w, h: h, call: c, start: time.Now()}
 	defer a.record(http.StatusInternalServerError) // after a panic
 	serve(a)
+	// Only the first call of record counts. This one covers a handler that wrote nothing.
 	a.record(http.StatusOK)
 }
 
@@ -117,6 +119,7 @@ func (a *auditedWriter) record(status int) {
 		return
 	}
 	a.recorded = true
+	// Socket clients have no identity, so the call is attributed to the server's root user.
 	_, root := a.h.IAM.Root()
 	id, rt := root.Principal.AccountID, a.call.route
 	e := awshttp.Event{

@@ -46,6 +46,7 @@ func (h *handler) restoreBucket(r *http.Request) (any, error) {
 	if err := readJSON(r, &body); err != nil {
 		return nil, err
 	}
+	// The audit log records body, so only this copy may keep the credentials.
 	in := body
 	in.From = takeSecrets(&body.From)
 	return h.Backups.RestoreBucket(r.Context(), in)

@@ -41,6 +41,7 @@ func (h *handler) adoptRemoteTiers(r *http.Request) (any, error) {
 }
 
 func (h *handler) forgetBackups(r *http.Request) (any, error) {
+	// The parameter "place" names a backup destination.
 	return nil, h.Objects.Cold.Unpin(r.Context(), r.URL.Query().Get("place"))
 }
 

@@ -52,6 +52,7 @@ func (h *handler) compute(r *http.Request) (any, error) { return h.describeCompu
 
 // InstanceProblems returns Compute.Problems, for the server's health report.
 func (s Services) InstanceProblems(ctx context.Context) ([]string, error) {
+	// A compute-only node cannot read the instances of all accounts.
 	if s.HasShare {
 		return nil, nil
 	}
@@ -68,6 +69,7 @@ func (h *handler) describeCompute(ctx context.Context) (Compute, error) {
 	for _, host := range all {
 		hosts[host.ID] = &host.Host
 		switch {
+		// This host contributes no capacity.
 		case host.State != records.HostUp, host.ID == h.Node.ID() && h.Hypervisor == "off":
 		case host.Hypervisor == "test":
 			c.Simulated = true

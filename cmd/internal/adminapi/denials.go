@@ -8,6 +8,7 @@ import (
 )
 
 func (h *handler) why(r *http.Request) (any, error) {
+	// On the admin socket the account is empty, which shows the whole explanation.
 	text, err := h.Why(r.Context(), callOf(r).account, r.PathValue("id"))
 	return json.RawMessage(text), err
 }

@@ -24,11 +24,13 @@ func (h *handler) grantDomain(r *http.Request) (any, error) {
 }
 
 func (h *handler) revokeDomain(r *http.Request) (any, error) {
+	// An empty account removes the assignment.
 	return nil, h.Zones.Assign(r.Context(), r.URL.Query().Get("name"), "")
 }
 
 // zoneStatus reports whether the DNS server serves one of the caller's hosted zones.
 func (h *handler) zoneStatus(r *http.Request) (any, error) {
+	// A call on the admin socket has no account, and acts for the operator's.
 	account, status := cmp.Or(callOf(r).account, h.operatorAccount()), map[string]bool{"served": false}
 	return status, h.Zones.Tables.View(r.Context(), func(v kv.View) error {
 		z, err := hostedzone.Zones.Get(v, account, r.PathValue("id"))

@@ -21,6 +21,7 @@ func (h *handler) releaseOrphans(r *http.Request) (any, error) {
 }
 
 func (h *handler) confirmClock(r *http.Request) (any, error) {
+	// RequireStore fails on a compute-only node. Its argument completes the error message.
 	if err := h.Node.RequireStore("confirm the clock"); err != nil {
 		return nil, err
 	}

@@ -31,6 +31,7 @@ func NewService(c awshttp.Config, services Services) (awshttp.Service, error) {
 	for _, rt := range Routes() {
 		parts := strings.Split(prefix+rt.Path, "/")
 		for i := range rt.wildcards() {
+			// This pattern matches any non-empty path segment.
 			parts[i] = "?*"
 		}
 		api.Operations[rt.Action] = awsjson.Operation{Route: rt.Method + " " + strings.Join(parts, "/")}
@@ -46,6 +47,7 @@ func NewService(c awshttp.Config, services Services) (awshttp.Service, error) {
 func (h *handler) serveSigned(
 	ctx context.Context, rt *Route, r *awsjson.Request, m awsjson.Message,
 ) (any, awshttp.Input, error) {
+	// Drop the parameters of a presigned URL, which the route would reject as unknown.
 	maps.DeleteFunc(m.Query, func(name string, _ []string) bool { return strings.HasPrefix(name, "X-Amz-") })
 	c := &call{route: rt, account: r.Who.AccountID, who: &r.Who}
 	c.bind(ctx, &http.Request{
@@ -97,6 +99,7 @@ func (h *handler) authorize(ctx context.Context, rt *Route, r *awsjson.Request) 
 	case rt.Action == createJoinToken && !h.RemoteJoinTokens:
 		return refuse(`the server runs without --remote-join-tokens; run "aureole cluster token" on its machine`)
 	}
+	// An empty request stands for the call's own action on the resource "*".
 	err := r.Authorize(ctx, iam.Request{})
 	// These two actions need no explicit Allow, except from inside a VPC, because the policy of the VPC's S3 endpoint
 	// is not known here.

@@ -34,6 +34,7 @@ func (h *handler) routes() http.Handler {
 		mux.HandleFunc(rt.Method+" "+prefix+rt.Path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set(requestIDHeader, uuid.NewString())
 			if !isStatus(r.URL.Path) {
+				// Wait until changes made through other nodes are visible here.
 				if err := h.CatchUp(r.Context()); err != nil {
 					writeError(w, http.StatusServiceUnavailable, message(err))
 					return
@@ -145,6 +146,7 @@ func readJSON(r *http.Request, v any) error {
 	if err := d.Decode(v); err != nil {
 		return errs.New(errs.Invalid, "", "the body is not the expected JSON: %v", err)
 	}
+	// The audit log records v as it is when the call responds, so handlers can still redact it.
 	callOf(r).input = v
 	return nil
 }

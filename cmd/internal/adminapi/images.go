@@ -77,6 +77,7 @@ func (h *handler) readImage(r *http.Request) (Image, error) {
 	if err := d.Decode(&n); err != nil {
 		return Image{}, errs.New(errs.Invalid, "", "the description is not the expected JSON: %v", err)
 	}
+	// Record the description in the audit log.
 	callOf(r).input = n
 	return h.createImage(r.Context(), n, func() (string, io.Reader, error) {
 		p, err := parts.NextPart()
@@ -147,6 +148,7 @@ func (c *Client) Images(ctx context.Context) (all []Image, err error) {
 // pass for the publisher's in searches by owner.
 func (h *handler) checkNoPublisher(ctx context.Context, id string) error {
 	if id == "" {
+		// The ID will be generated.
 		return nil
 	}
 	used, err := h.Images.IsOwner(ctx, id)

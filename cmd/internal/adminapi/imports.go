@@ -41,6 +41,7 @@ func readImport(r io.Reader) (in importRequest, bodies []io.Reader, err error) {
 	if err := d.Decode(&in); err != nil {
 		return in, nil, err
 	}
+	// The decoder may have read past the header, into the object data.
 	r, left := io.MultiReader(d.Buffered(), r), int64(MaxImportBytes)
 	for i, v := range in.Versions {
 		var body []byte
@@ -49,6 +50,7 @@ func readImport(r io.Reader) (in importRequest, bodies []io.Reader, err error) {
 			return in, nil, fmt.Errorf("version %d is null or beyond the limit", i+1)
 		case len(in.Versions) == 1:
 			return in, []io.Reader{r}, nil
+		// Other actions carry no object data.
 		case v.Action != object.ImportPut:
 		case v.Size < 0 || v.Size > left:
 			return in, nil, fmt.Errorf("the objects of a batch may total at most %d bytes", MaxImportBytes)
@@ -103,12 +105,14 @@ func (h *handler) importVersions(w http.ResponseWriter, r *http.Request) {
 		switch failure := failures[i]; {
 		case failure == nil:
 			done = append(done, fmt.Sprintf("%s %s %s", v.Action, v.ID, v.Key))
+		// A permanent refusal affects only this version. Any other error fails the call, which can be retried.
 		case statusOf(failure) < http.StatusInternalServerError || errs.KindOf(failure) == errs.Denied:
 			results[i].Refused = message(failure)
 		default:
 			err = failure
 		}
 	}
+	// The audit log records the versions that were written, even if the call fails.
 	callOf(r).input = map[string]any{"bucket": in.Bucket, "count": len(done), "versions": done}
 	if err != nil {
 		h.fail(w, r, err)

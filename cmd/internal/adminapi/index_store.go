@@ -18,6 +18,7 @@ func (h *handler) acceptIndexLoss(r *http.Request) (any, error) {
 }
 
 func (h *handler) changeIndex(ctx context.Context, change func(context.Context) error) (any, error) {
+	// RequireStore fails on a compute-only node. Its argument completes the error message.
 	if err := h.Node.RequireStore("manage the index"); err != nil {
 		return nil, err
 	}

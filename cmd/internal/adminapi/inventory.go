@@ -9,6 +9,7 @@ import (
 )
 
 func (h *handler) inventoryStatus(r *http.Request) (any, error) {
+	// The account is empty for a call on the admin socket.
 	return h.Inventories.Status(r.Context(), callOf(r).account, r.URL.Query().Get("bucket"))
 }
 

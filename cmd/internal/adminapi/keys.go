@@ -89,6 +89,7 @@ func (h *handler) changeKey(r *http.Request) (any, error) {
 		k, err = h.Keys.RotateKey(ctx, account, c.Key)
 	case "reset":
 		if k, err = h.Keys.Resolve(ctx, account, c.Key); err == nil {
+			// The zero Policy restores the default key policy.
 			err = h.Keys.PutPolicy(ctx, k, kms.Policy{})
 		}
 	default:

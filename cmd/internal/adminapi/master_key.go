@@ -18,6 +18,7 @@ type Rotation struct {
 }
 
 func (h *handler) masterKey(r *http.Request) (any, error) {
+	// RequireStore fails on a compute-only node. Its argument completes the error message.
 	if err := h.Node.RequireStore("manage the master key"); err != nil {
 		return nil, err
 	}
@@ -39,8 +40,8 @@ func (h *handler) rotateMasterKey(r *http.Request) (any, error) {
 		return nil, errs.New(errs.Invalid, "",
 			"sessions cannot be kept after a compromise: the leaked key can forge them")
 	}
-	// Suspend before rotating, because the server completes an interrupted rotation on its own. Suspend again
-	// afterwards, for work that old sessions have stored in the meantime.
+	// Suspend the work of all accounts ("") before rotating, because the server completes an interrupted rotation on
+	// its own. Suspend again afterwards, for work that old sessions have stored in the meantime.
 	if _, err := h.Closures.SuspendWork(r.Context(), ""); err != nil {
 		return nil, err
 	}

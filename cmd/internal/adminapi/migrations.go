@@ -60,6 +60,7 @@ func (h *handler) putMigration(r *http.Request) (any, error) {
 		return nil, err
 	}
 	err := h.Migrations.Put(r.Context(), report)
+	// Keep progress reports out of the audit log, and record the final report without its findings.
 	callOf(r).unaudited, report.Findings = report.State == migration.Running, nil
 	return nil, err
 }
@@ -72,6 +73,7 @@ func (h *handler) claimBucket(r *http.Request) (any, error) {
 	return h.Migrations.Claim(r.Context(), c)
 }
 
+// checkAccessKey returns the account that has the given access key and secret, or "" if none does.
 func (h *handler) checkAccessKey(r *http.Request) (any, error) {
 	var k NewAccessKey
 	if err := readQuery(r, &k); err != nil {

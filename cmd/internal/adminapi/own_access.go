@@ -52,6 +52,7 @@ func (h *handler) ownAccess(r *http.Request) (any, error) {
 		if m == nil {
 			return nil, errs.New(errs.Invalid, "", "%q is not a read-only action", errs.Clip(check))
 		}
+		// m[1] is the action and m[2] the resource. An admin API action also needs a route open to this account.
 		if name, own := strings.CutPrefix(m[1], SigningName+":"); own && !slices.ContainsFunc(routes,
 			func(rt Route) bool { return rt.Action == name && h.reaches(&rt, who.AccountID) }) {
 			continue

@@ -69,6 +69,7 @@ func (h *handler) setAccountQuota(ctx context.Context, q *Quota) error {
 	limits := quota.Limits{}
 	var reset []quota.Name
 	if len(q.Set) == 0 {
+		// Reset both quotas, so that one given as 0 returns to its default.
 		for name, limit := range (quota.Limits{quota.Objects: q.MaxObjects, quota.Bytes: q.MaxBytes}) {
 			reset = append(reset, name)
 			if limit != 0 {
@@ -114,6 +115,7 @@ func (h *handler) accountQuota(ctx context.Context, account string) (Quota, erro
 		q.Quotas[s.Name.String()] = NamedQuota{Limit: s.Limit, Used: s.Used, Own: s.Own}
 		switch s.Name {
 		case quota.Objects:
+			// In MaxObjects and MaxBytes, no limit is 0 rather than -1.
 			q.MaxObjects, q.UsedObjects = max(s.Limit, 0), s.Used
 		case quota.Bytes:
 			q.MaxBytes, q.UsedBytes = max(s.Limit, 0), s.Used

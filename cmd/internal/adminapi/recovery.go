@@ -26,6 +26,7 @@ type Recovery struct {
 // recoveredAccount returns the account that a recovery request applies to. Within the account, only the root user may
 // call, because only the root's credentials are known to be new: an intruder may still be able to assume a role.
 func (h *handler) recoveredAccount(r *http.Request) (string, error) {
+	// Only the operator's routes, on the admin socket, have an account ID in the path.
 	if id := r.PathValue("id"); id != "" {
 		a, err := h.IAM.Account(r.Context(), id)
 		return a.ID, err

@@ -21,6 +21,7 @@ import (
 // replicationAccount returns the account whose buckets a call is about, or "" for all accounts.
 func (h *handler) replicationAccount(r *http.Request) string {
 	if c := callOf(r); c.route.Reach == AnyAccount {
+		// A call on the admin socket has no account, and acts for the operator's.
 		return cmp.Or(c.account, h.operatorAccount())
 	}
 	return ""
@@ -32,6 +33,7 @@ func (h *handler) listReplicated(r *http.Request) (any, error) {
 
 func (h *handler) backlogs(r *http.Request) (_ any, err error) {
 	var scope replication.Scope
+	// Only the operator may omit the bucket, and so query all buckets.
 	if name, account := r.URL.Query().Get("bucket"), h.replicationAccount(r); name != "" || account != "" {
 		if scope.Bucket, err = h.Objects.Replication.Bucket(r.Context(), account, name); err != nil {
 			return nil, err
@@ -76,6 +78,7 @@ func (h *handler) syncReplicas(r *http.Request) (any, error) {
 // addReplication adds the total replication backlog to s. Failing or lagging queues are reported separately, as
 // problems of their nodes.
 func (h *handler) addReplication(ctx context.Context, s *Status) {
+	// Bound the wait, so that the status still responds when the object index does not.
 	all, err := cluster.Within(ctx, &h.overdue, cluster.ReadTimeout,
 		func(ctx context.Context) ([]replication.Backlog, error) {
 			return h.Objects.Replication.Backlogs(ctx, replication.Scope{})

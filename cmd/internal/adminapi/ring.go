@@ -156,6 +156,7 @@ func (h *handler) addDevice(r *http.Request) (any, error) {
 	if err := readJSON(r, &n); err != nil {
 		return nil, err
 	}
+	// RequireStore fails on a compute-only node. Its argument completes the error message.
 	if err := h.Node.RequireStore("have a device"); err != nil {
 		return nil, err
 	}
@@ -191,6 +192,7 @@ func (h *handler) replaceDevice(r *http.Request) (_ any, err error) {
 	} else {
 		err = h.Devices.Replace(r.Context(), id, in.Path)
 	}
+	// Without an error, ID 0 means that the disk holds only the metadata store.
 	if err != nil || id == 0 {
 		return Device{Path: in.Path}, cluster.RingError(err)
 	}
@@ -322,6 +324,7 @@ func (h *handler) plan(r *http.Request) (any, error) {
 			return nil, cluster.RingError(err)
 		}
 	}
+	// The batch is never committed, so the ring does not change.
 	proposal, err := h.Devices.Manager.Propose(ctx, new(kv.Batch), change(c, d))
 	if err != nil {
 		return nil, cluster.RingError(err)

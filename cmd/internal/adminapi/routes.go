@@ -37,6 +37,7 @@ type Route struct {
 
 // Routes returns all routes. docs/reference/admin-api.md describes them, and says why some are for the socket only.
 func Routes() []Route {
+	// The alias shortens method expressions: h.usage is (*handler).usage.
 	type h = *handler
 	route := func(action, request string, reach Reach, call func(h, *http.Request) (any, error)) Route {
 		method, target, _ := strings.Cut(request, " ")

@@ -18,6 +18,7 @@ import (
 // snapshot responds with a snapshot and keeps it until the client closes the connection, which also happens when the
 // client dies.
 func (h *handler) snapshot(w http.ResponseWriter, r *http.Request) {
+	// The parameter "place" names the backup destination.
 	s, release, err := h.TakeSnapshot(r.Context(), r.URL.Query().Get("place"))
 	if errors.Is(err, recovery.ErrTooManySnapshots) {
 		err = errs.Wrap("admin.snapshot", errs.Limit, err)

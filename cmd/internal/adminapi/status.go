@@ -56,6 +56,7 @@ func (h *handler) status(r *http.Request) (any, error) {
 			s.NodesUp++
 		}
 	}
+	// A standalone server lists no cluster nodes.
 	if s.Nodes == 0 {
 		s.Nodes, s.NodesUp = 1, 1
 	}
@@ -69,6 +70,7 @@ func (h *handler) status(r *http.Request) (any, error) {
 		return h.describeRing(brief), nil
 	})
 	s.Devices, s.Capacity = rg.Devices, rg.Capacity
+	// HasShare marks a compute-only node, which cannot read these parts.
 	if err == nil && !h.HasShare {
 		if compute, err := cluster.Within(ctx, &h.overdue, cluster.ReadTimeout, h.describeCompute); err == nil {
 			s.Compute = &compute

@@ -58,6 +58,7 @@ func (h *handler) putTarget(r *http.Request) (any, error) {
 }
 
 func (h *handler) deleteTarget(r *http.Request) (any, error) {
+	// The target may be a remote tier, which must be removed first.
 	if err := h.Objects.Cold.Remove(r.Context(), r.PathValue("name")); err != nil {
 		return nil, err
 	}

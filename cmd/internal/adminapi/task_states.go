@@ -84,6 +84,7 @@ func (t *Tasks) end(s *TaskState, r TaskResult, err error) {
 		s.Error = message(err)
 		return
 	}
+	// Copy the list, so that the full one is not kept in memory.
 	r.Missing = append([]MissingBody(nil), r.Missing[:min(len(r.Missing), maxKeptMissing)]...)
 	s.Result = &r
 }

@@ -24,6 +24,7 @@ func (h *handler) runTask(r *http.Request) (any, error) {
 	if wait != "" && wait != "true" && wait != "false" {
 		return nil, errs.New(errs.Invalid, "", "the parameter wait must be true or false")
 	}
+	// A background run is refused if the task is already running.
 	end, err := h.Tasks.begin(name, wait == "false")
 	if err != nil {
 		return nil, err
@@ -98,6 +99,7 @@ func (h *handler) countTask(ctx context.Context, name string) (map[string]int64,
 			"orphansHeld": o.Held,
 		}, explainPausedDeletion(err)
 	}
+	// The remaining task is "lifecycle". With a wrong clock, it could expire objects early.
 	if doubt := h.Store.Time().Untrusted; doubt != nil {
 		return nil, errs.New(errs.Conflict, "", "lifecycle rules are paused: the clock %v; see aureole status", doubt)
 	}

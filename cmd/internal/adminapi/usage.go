@@ -30,6 +30,7 @@ type QuotaUsage struct {
 // usage returns the usage of the caller's account. It is cheap, because it reads only per-account and per-bucket
 // counters.
 func (h *handler) usage(r *http.Request) (any, error) {
+	// A call on the admin socket has no account, and acts for the operator's.
 	account := cmp.Or(callOf(r).account, h.operatorAccount())
 	stored, err := h.Objects.Quotas.AccountUsage(r.Context(), account)
 	if err != nil {

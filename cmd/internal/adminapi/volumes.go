@@ -55,6 +55,7 @@ func mirrorProblem(d *records.Volume, hosts map[string]*records.Host) string {
 		return fmt.Sprintf("%s on %s differs from its mirror on %s, so one copy is corrupt: choose one with %s",
 			d.ID, primary, mirror, resolve)
 	}
+	// The failover has swapped the roles: primary is now the former mirror.
 	return fmt.Sprintf("%s has failed over to its mirror on %s: check the disk of %s, and stop and start a paused instance",
 		d.ID, primary, mirror)
 }

@@ -114,6 +114,7 @@ func awaitDeletion(ctx context.Context, cl *adminapi.Client, id string, progress
 			_, _ = fmt.Fprintf(progress, "deleting %s\n", last)
 		}
 		select {
+		// The next call fails and reports the cancellation.
 		case <-ctx.Done():
 		case <-time.After(200 * time.Millisecond):
 		}

@@ -96,6 +96,7 @@ func parseLimits(given []string) (map[string]*int64, error) {
 		if !ok {
 			return nil, fmt.Errorf("%q: want NAME=LIMIT with one of %v", arg, services.Quotas())
 		}
+		// A nil limit restores the default.
 		all[text] = nil
 		if value == "default" {
 			continue

@@ -76,6 +76,7 @@ if a destination is still missing a version that a rule selects, or if there is 
 
 func (r *replicationCommand) status(ctx context.Context, cl *adminapi.Client, buckets []string) error {
 	if len(buckets) == 0 {
+		// The empty name selects all buckets.
 		buckets = []string{""}
 	}
 	all := []replication.Backlog{}
@@ -163,6 +164,7 @@ func (r *replicationCommand) syncBucket(ctx context.Context, cl *adminapi.Client
 		fmt.Fprintf(r.out, ", %d %s", states[state], state)
 	}
 	fmt.Fprintf(r.out, "; %d queued\n", queued)
+	// Sending does not resolve these states. Missing and different versions count only if nothing was sent.
 	lacking := states[replication.Refused] + states[replication.Excluded] + states[replication.Conflict]
 	if r.compare {
 		lacking += states[replication.Missing] + states[replication.Different]
@@ -189,6 +191,7 @@ func (r *replicationCommand) wait(ctx context.Context, cl *adminapi.Client, buck
 			return err
 		}
 		switch sum := replication.Sum(all); {
+		// The oldest pending version predates this wait, so keep waiting.
 		case sum.Pending > 0 && sum.AgeSeconds >= (waited-clockSkew).Seconds():
 		case sum.Failed > 0:
 			printBacklogs(r.out, all)

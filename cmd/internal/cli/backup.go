@@ -41,6 +41,7 @@ type destinationFlags struct {
 	known string // the passphrase, once its file was read; the file may be a pipe
 }
 
+// define adds the flags to c. rate is the default of --rate, or "" to omit that flag.
 func (f *destinationFlags) define(c *cobra.Command, rate string) {
 	c.Flags().StringVar(&f.endpoint, "endpoint-url", "",
 		"S3 endpoint `URL` for s3:// destinations; defaults to AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or Amazon S3")
@@ -279,6 +280,7 @@ func (p *program) snapshot(
 	ctx context.Context, c *cobra.Command, o recovery.Options, place string,
 ) (recovery.Snapshot, context.Context, func() error, error) {
 	s, release, err := recovery.TakeStopped(ctx, o.DataDir, o.Log)
+	// ErrInUse means that a server is running, so the snapshot must come from it.
 	if !errors.Is(err, datadir.ErrInUse) {
 		return s, ctx, release, err
 	}
@@ -399,6 +401,7 @@ func (p *program) backupVerify() *cobra.Command {
 		}
 		ctx, cancel := interrupted(c.Context())
 		defer cancel()
+		// The ID is optional. Without it, all backups are verified.
 		id := strings.Join(a[1:], "")
 		r, err := repo.Verify(ctx, id, recovery.Pace(rate))
 		if err != nil {
@@ -430,6 +433,7 @@ func (p *program) backupPrune() *cobra.Command {
 	f.definePassphrase(c)
 	c.Flags().IntVar(&keep, "keep", 0, "`number` of most recent backups to keep")
 	c.RunE = func(c *cobra.Command, a []string) error {
+		// Require exactly one of --keep and an ID.
 		if (keep > 0) == (len(a) == 2) {
 			return fmt.Errorf("%w: specify the backup to remove, or the number of backups to keep with --keep",
 				errUsage)

@@ -99,6 +99,7 @@ func (b *backupBucket) create(ctx context.Context, r *remote.Client) (_ credenti
 			return err
 		}
 	}
+	// last is the latest IAM response. After the final step, it holds the access key.
 	var last *queryclient.Node
 	iam := func(action, policy, document string) func() error {
 		return func() (err error) {

@@ -59,7 +59,9 @@ func (p *program) authenticate(
 		if l.Err != nil || !strings.HasPrefix(l.ID, id) {
 			continue
 		}
+		// The list is oldest first, so after the loop this is the result for the newest backup.
 		newest = recovery.Authenticate(ctx, repo, l.Manifest, s)
+		// Only the newest backup to which the secret applies decides whether the secret is wrong.
 		if s.NodeKey != nil || l.Manifest.Keys.Method == backup.KeysSealed {
 			wrongSecret = nil
 		}
@@ -78,6 +80,7 @@ func (p *program) authenticate(
 			failures = append(failures, wrongSecret)
 		}
 	}
+	// --unsigned excuses a missing signature, but neither a forgery nor a wrong secret.
 	if unsigned {
 		newest = nil
 	}

@@ -20,6 +20,7 @@ func (p *program) printNextSteps(
 	ctx context.Context, s *server.Server, cfg config.Config, memory config.Memory, log *slog.Logger,
 ) {
 	if isTerminal(p.out) {
+		// Give the hypervisor a moment to start, so that the banner can show its state.
 		for end := time.Now().Add(quietStart); s.HostStarting() && time.Now().Before(end); {
 			if !controller.Sleep(ctx, 10*time.Millisecond) {
 				return
@@ -55,6 +56,7 @@ func (p *program) banner(ctx context.Context, s *server.Server, cfg config.Confi
 	}
 	row("data", data)
 	row("hypervisor", s.Hypervisor())
+	// Recalled lists the settings reused from the last start.
 	if len(memory.Recalled) > 0 {
 		row("remembered", strings.Join(memory.Recalled, " "))
 	}
@@ -90,6 +92,7 @@ func (p *program) banner(ctx context.Context, s *server.Server, cfg config.Confi
 
 // dataFlag returns the --data flag that commands need for a directory, or an empty string for the default directory.
 func dataFlag(dir string) string {
+	// Validate also makes the default directory absolute.
 	if def := config.Default(); def.Validate() == nil && def.Data[0] == dir {
 		return ""
 	}

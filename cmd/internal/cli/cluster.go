@@ -44,6 +44,7 @@ func (p *program) cluster() *cobra.Command {
 			return p.changeNode(c, cluster.Change{Verb: a[0], Node: a[1], Plan: true})
 		},
 	}
+	// The node has no name yet. Node only completes the output line "join of a node: ...".
 	joining := cluster.Change{Verb: "join", Node: "of a node", Plan: true}
 	join := &cobra.Command{
 		Use: "join", Short: "Preview the data movement to a new node", Args: args(0, ""),

@@ -41,6 +41,7 @@ func (p *program) clusterTokenRevoke() *cobra.Command {
 		Use: "revoke ID|TOKEN|all", Short: "Revoke one or all join tokens", Args: args(1, "ID|TOKEN|all"),
 		RunE: func(c *cobra.Command, a []string) error {
 			id := a[0]
+			// The argument may be the token itself instead of its ID.
 			if t, err := membership.ParseToken(id); err == nil {
 				id = t.ID()
 			}

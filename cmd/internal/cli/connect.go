@@ -211,6 +211,7 @@ func (g *guestCommand) relay(ctx context.Context, stream *remote.Stream, withEsc
 		case <-ctx.Done():
 			return nil
 		case <-silence:
+			// The guest is not quiet if a write is in progress or has just finished.
 			if len(out.active) == 0 && !out.busy.Load() {
 				return nil
 			}
@@ -218,6 +219,7 @@ func (g *guestCommand) relay(ctx context.Context, stream *remote.Stream, withEsc
 			waitForInput = nil
 		case <-out.active:
 		}
+		// Once the input has ended, every event restarts the timer.
 		if waitForInput == nil {
 			silence = time.After(quiet)
 		}

@@ -90,6 +90,7 @@ func writeUsageCSV(out io.Writer, r *usage.Report) error {
 		}
 		for _, l := range a.Lines {
 			cost := ""
+			// Currency is empty if the month has no price list.
 			if r.Currency != "" {
 				cost = l.Cost.String()
 			}

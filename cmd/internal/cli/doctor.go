@@ -94,6 +94,7 @@ func printFindings(w io.Writer, all []finding) {
 
 // checkKeyCommand runs the key command of a data directory, if it has one.
 func checkKeyCommand(dir string) []finding {
+	// Wrapping is set only if a key command encrypts the directory's keys.
 	if m, err := datadir.ReadManifest(dir); err != nil || m.Wrapping == nil {
 		return nil
 	}
@@ -142,6 +143,7 @@ func checkDisks(cfg config.Config) (all []finding) {
 		dirs = append(dirs, cfg.InstanceDir)
 	}
 	for _, dir := range dirs {
+		// Apply a timeout, because a failing disk can block I/O forever.
 		f, err := mirrorfs.Within(func() (finding, error) { return checkDisk(dir), nil })
 		if err != nil {
 			f = finding{"disks", problem, dir + ": " + err.Error(), `Look for disk errors in "dmesg".`}
@@ -165,6 +167,7 @@ func (p *program) checkRedundancy(c *cobra.Command) []finding {
 	switch losses := r.Redundancy.Tolerates; {
 	case err != nil || len(r.Devices) < 2:
 		return nil
+	// The server is still counting replicas.
 	case losses == nil:
 		return []finding{{"disks", unchecked, "redundancy: " + text, "Try again later."}}
 	case *losses < 1:

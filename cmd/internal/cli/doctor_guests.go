@@ -40,6 +40,7 @@ func checkGuests(ctx context.Context, dir string, cfg config.Config) []finding {
 	if cfg.EncryptOverlay {
 		all = append(all, checkWireGuard())
 	}
+	// These checks matter only if the server is configured to run VMs.
 	for n := range all {
 		if all[n].Result == problem && cfg.Hypervisor != "libvirt" {
 			all[n].Result = warning
@@ -115,6 +116,7 @@ func checkNftables(cfg config.Config) finding {
 	if os.Geteuid() != 0 {
 		return finding{"nftables", unchecked, "only root can read the firewall", "Run this check with sudo."}
 	}
+	// Only the error matters here: it shows whether nftables can be used at all.
 	table := nft.New("aureole_"+cfg.HostPrefix, 0)
 	defer table.Close()
 	if _, err := table.Exists(); err != nil {

@@ -49,6 +49,7 @@ The command accepts the settings of "aureole serve", except --data, --instance-d
 	}
 	config.AddEphemeralFlags(c.Flags())
 	showCommonFlags(c, "region", "hypervisor", "listen", "log-level", "config")
+	// Flags after the first argument belong to the command, not to aureole.
 	c.Flags().SetInterspersed(false)
 	c.RunE = func(c *cobra.Command, command []string) error {
 		// The command decides what a signal does, and the server stays until the command has ended.
@@ -161,9 +162,11 @@ func ephemeralDir(parent string) (dir string, remove func() error, err error) {
 			continue
 		}
 		info, err := e.Info()
+		// Skip a new directory, unless its record of guests proves that its server got past locking it.
 		if err != nil || time.Since(info.ModTime()) < beforeLock && !mayHaveGuests(filepath.Join(parent, e.Name())) {
 			continue
 		}
+		// The lock is free only if the directory's server has exited.
 		if remove, err := lockDir(filepath.Join(parent, e.Name())); err == nil {
 			_ = remove() // the next start retries
 		}

@@ -55,6 +55,7 @@ func (p *program) prepareGuests(ctx context.Context, s *server.Server, dir strin
 	if err != nil {
 		return err
 	}
+	// Suppress the image ID that addTiny prints.
 	quiet := *p
 	quiet.out = io.Discard
 	return quiet.addTiny(ctx, adminapi.NewClient(func(ctx context.Context) (net.Conn, error) {

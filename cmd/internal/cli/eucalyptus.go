@@ -66,6 +66,7 @@ func (p *program) writeEucalyptus(ctx context.Context, dir string, keys credenti
 	rcFile := filepath.Join(dir, "eucarc")
 	err = replaceOwnFiles(dir, map[string]string{rcFile: rc, configFile: ini, certificateFile: certificate})
 	if err == nil {
+		// Print the shell command that sources the file, for use with eval.
 		_, err = fmt.Fprintln(p.out, ".", quote(rcFile, `'\''`))
 	}
 	return err

@@ -37,6 +37,7 @@ func guestsOfMachine(ctx context.Context, cfg config.Config) []libvirt.Guest {
 
 // instanceDirOf returns the instance directory (--instance-dir) that holds a guest's files, or "" if that is not known.
 func instanceDirOf(g libvirt.Guest) string {
+	// A guest's console log is in INSTANCE-DIR/instances/ID/.
 	if parent := filepath.Dir(filepath.Dir(g.ConsoleLog)); filepath.Base(parent) == "instances" {
 		return filepath.Dir(parent)
 	}
@@ -60,6 +61,7 @@ func abandoned(ctx context.Context, guests []libvirt.Guest, self string) (all []
 	}
 	command := shellWord(os.Args[0])
 	for _, owner := range slices.Sorted(maps.Keys(counts)) {
+		// The default instance directory is DATA/machines, so its parent may be the data directory.
 		dir, data := dirs[owner], filepath.Dir(dirs[owner])
 		p := health.Problem{
 			Kind: health.KindOther,
@@ -106,6 +108,7 @@ have to exist. The command requires root, and fails while a server is running on
 			return err
 		}
 		if _, err := os.Stat(filepath.Join(path, "aureole.json")); !errors.Is(err, os.ErrNotExist) {
+			// Hold the directory's lock, so that no server starts during the removal.
 			dir, err := datadir.OpenExisting(path)
 			if errors.Is(err, datadir.ErrInUse) {
 				return fmt.Errorf("a server runs on %s; stop it first", path)
@@ -171,6 +174,7 @@ func samePath(a, b string) bool {
 
 // sweepNetwork removes the namespaces, devices and rules with the server's prefix, unless they are in use.
 func (p *program) sweepNetwork(ctx context.Context, cfg config.Config) error {
+	// "none" is an owner ID that no server has.
 	err := netfw.Purge(ctx, cfg.HostPrefix, "none")
 	switch {
 	case errors.Is(err, netfw.ErrForeign):

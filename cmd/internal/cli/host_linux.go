@@ -44,6 +44,7 @@ func reserveNetwork(cfg *config.Config) (release func(), err error) {
 		} else if err != nil {
 			return nil, fmt.Errorf("reserving a prefix for the network: %w", err)
 		}
+		// Skip a prefix whose namespaces a killed server has left behind.
 		if used, err := link.Namespaces(prefix + "-"); err != nil {
 			return nil, errors.Join(err, lock.Close())
 		} else if len(used) > 0 {

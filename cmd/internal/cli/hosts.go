@@ -24,6 +24,7 @@ func printHosts(w io.Writer, hosts []cluster.HostStatus) {
 		switch {
 		case h.Problem != "":
 			state += ": " + h.Problem
+		// A brief status omits the host's instances and volumes, so it cannot show that none are left.
 		case h.Draining && !h.Brief && len(h.Instances)+h.Volumes+h.NATGateways+h.Balancers == 0:
 			state += ", drained"
 		case h.Draining:

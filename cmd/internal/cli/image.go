@@ -115,6 +115,7 @@ func (p *program) importImage(
 		}
 		defer body.Close()
 		switch {
+		// The file is a plain image, not a bundle.
 		case m == nil:
 		case m.Type != part.kind:
 			return fmt.Errorf("%s is of the type %s, not %s", part.file, m.Type, part.kind)
@@ -173,6 +174,7 @@ aureole-simulated.`,
 				switch hosts, err := cl.Compute(ctx); {
 				case err != nil:
 					return err
+				// Build the image below. Hosts counts only the hosts that run real guests.
 				case force || hosts.Hypervisor == "libvirt" || hosts.Hosts > 0:
 				case hosts.Simulated:
 					return p.addSimulated(ctx, cl)

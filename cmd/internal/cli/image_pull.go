@@ -36,6 +36,7 @@ Nothing is downloaded if the server already has this image or a newer one. Witho
 distributions.
 
   aureole image pull debian-12`,
+		// Accept zero or one argument.
 		Args: func(c *cobra.Command, given []string) error { return args(min(len(given), 1), "[NAME]")(c, given) },
 		RunE: func(c *cobra.Command, a []string) error {
 			if len(a) == 0 {
@@ -108,6 +109,7 @@ func (p *program) pull(
 	for again := 1; slices.ContainsFunc(have, func(img adminapi.Image) bool { return img.Name == n.Name }); again++ {
 		n.Name = r.NameOf(fmt.Sprintf("%s.%d", build.Version, again)) // such as a second build of one day
 	}
+	// A public SSM parameter resolves to an image that has the parameter's name as a tag key.
 	for _, name := range r.Parameters {
 		n.Tags[name] = ""
 	}

@@ -34,6 +34,7 @@ func limitMemory(cfg config.Config, environ []string) (stop func()) {
 	if !set("GOGC") && limit > 0 {
 		debug.SetGCPercent(gcPercent)
 	}
+	// A limit of 0 means none.
 	if set("GOMEMLIMIT") || limit == 0 {
 		return func() {}
 	}
@@ -59,6 +60,7 @@ func adjustMemoryLimit(configured int64, setPercent bool, quit <-chan struct{}) 
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
 	collected := make(chan struct{}, 1)
 	for limit, percent := configured, int64(gcPercent); ; {
+		// The new object is garbage at once, so its cleanup signals the next collection.
 		runtime.AddCleanup(new(*byte), func(c chan struct{}) { c <- struct{}{} }, collected)
 		select {
 		case <-quit:

@@ -74,6 +74,7 @@ func (f *migrateFlags) addUserFlags(c *cobra.Command) {
 
 // checkAccount keeps the users of a source out of the operator's account, unless the operator has asked for them.
 func (f *migrateFlags) checkAccount(c *cobra.Command, to *migrate.Target) error {
+	// Only the commands for sources with users define this flag.
 	hasUsers := c.Flags().Lookup(operatorAccountFlag) != nil && !f.selection.NoUsers
 	if !hasUsers || !to.Operator || f.operatorAccount {
 		return nil
@@ -144,6 +145,7 @@ func (p *program) runMigration(
 	err = work(ctx, run, to)
 	hide()
 	report := run.End(err)
+	// Restore default signal handling. The final report needs a new context, because ctx is now canceled.
 	stop()
 	last, cancel := context.WithTimeout(c.Context(), 30*time.Second)
 	defer cancel()
@@ -204,7 +206,8 @@ func (p *program) migrateReport() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "report [ID]",
 		Short: "List the migrations of a server, or show the latest report of one migration",
-		Args:  func(c *cobra.Command, a []string) error { return args(min(len(a), 1), "[ID]")(c, a) },
+		// Accept zero or one argument.
+		Args: func(c *cobra.Command, a []string) error { return args(min(len(a), 1), "[ID]")(c, a) },
 		RunE: func(c *cobra.Command, a []string) error {
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
 				if len(a) == 0 {

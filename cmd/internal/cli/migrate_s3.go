@@ -23,6 +23,7 @@ func (p *program) migrateS3(f *migrateFlags) *cobra.Command {
 Source credentials come from --source-profile, or else from the standard AWS configuration.`,
 		Args: args(1, "URL"),
 		RunE: func(c *cobra.Command, a []string) error {
+			// The empty strings mean that this source has no access key variables of its own.
 			cfg, err := s3client.LoadConfig(c.Context(), a[0], f.sourceProfile, f.sourceRegion, "", "")
 			if err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)

@@ -55,6 +55,7 @@ func (p *program) region() *cobra.Command {
 func (p *program) changePair(
 	name, short, argument string, change func(context.Context, *adminapi.Client, string) error,
 ) *cobra.Command {
+	// An empty argument name means that the command takes no argument.
 	return p.call(name+" "+argument, short, min(len(argument), 1), argument,
 		func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 			if err := change(ctx, cl, cmp.Or(a...)); err != nil {

@@ -51,6 +51,7 @@ data. Corrupt files are kept.`,
 			return dir.SetKeepOrphans(false)
 		}
 		var names object.RowNames
+		// names learns from the readable rows, so that the report can name what was lost.
 		r, err := recovery.Repair(c.Context(), dir, recovery.RepairOptions{
 			AcceptLoss: accept, Row: names.Learn, Log: newLogger(p.err, config.Default()),
 		})

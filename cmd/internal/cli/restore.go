@@ -34,6 +34,7 @@ from early builds have no signature, and need --unsigned.`,
 		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX --data DIR"),
 	}
 	config.AddFlags(c.Flags(), "data")
+	// The empty default omits the --rate flag.
 	f.define(c, "")
 	f.definePassphrase(c)
 	keys := ""
@@ -83,6 +84,7 @@ from early builds have no signature, and need --unsigned.`,
 			bytesText(m.Bytes))
 		fmt.Fprintln(p.out,
 			"Backups do not include settings. Configure the server again, for example with --require-mfa.")
+		// Neither a passphrase nor a node key was given.
 		if !o.IsSet() {
 			fmt.Fprintln(p.out, notAuthenticated)
 		}

@@ -100,6 +100,7 @@ the new disk is mounted elsewhere, pass its directory after the ID.`,
 			return fmt.Errorf("%w: aureole ring %s", errUsage, c.Use)
 		}
 		var r adminapi.Replacement
+		// The last argument is a directory in the forms "DIR" and "ID DIR".
 		if r.ID, err = deviceID(a[0]); len(a) == 1 && err != nil || len(a) == 2 && err == nil {
 			r.Path, err = absolute(a[len(a)-1])
 		}
@@ -182,6 +183,7 @@ func (p *program) ringPlan(f *ringFlags) *cobra.Command {
 // change parses the arguments of the plan command.
 func change(a []string, device *adminapi.NewDevice) (ch adminapi.Change, err error) {
 	if len(a) == 0 {
+		// The zero Change asks for the rebalancing that is already pending.
 		return ch, nil
 	}
 	if len(a) == 3 && a[0] == "weight" {
@@ -216,6 +218,7 @@ func weightChange(id, weight string) (adminapi.Change, error) {
 		return adminapi.Change{}, err
 	}
 	w, err := strconv.ParseFloat(weight, 64)
+	// This form also rejects NaN.
 	if err != nil || !(w >= 0) {
 		return adminapi.Change{}, fmt.Errorf("%w: %q is not a weight", errUsage, weight)
 	}
@@ -265,6 +268,7 @@ func printRing(w io.Writer, r adminapi.Ring) error {
 	printRedundancy(w, r.Redundancy, ": ")
 	fmt.Fprintf(w, "space: %s\n", capacityText(r.Capacity))
 	replicas := "counting the replicas"
+	// The count is -1 until the server has checked this ring version.
 	if r.PendingReplicas >= 0 {
 		replicas = fmt.Sprintf("%d replicas", r.PendingReplicas)
 	}

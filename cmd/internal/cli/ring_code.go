@@ -45,6 +45,8 @@ instead of two.`,
 	}
 }
 
+// codeText describes the erasure coding. r.Coding is the setting, r.Code the code in use ("" for replicas), and r.Best
+// a better choice, if there is one.
 func codeText(r cluster.Redundancy) string {
 	switch {
 	case r.Coding == "off":
@@ -74,6 +76,7 @@ func toleranceText(failures int) string {
 // redundancyText returns a line about the redundancy, and a line about the repair, which is empty if none runs.
 func redundancyText(r cluster.Redundancy) (redundancy, repair string) {
 	p, work := r.Repair, "moving or converting"
+	// Bodies, Store and Keys are the failures that object data, metadata and keys tolerate. nil means not yet counted.
 	switch {
 	case r.Bodies != nil && *r.Bodies > min(r.Store, r.Keys), r.Bodies == nil && min(r.Store, r.Keys) < p.Tolerates:
 		redundancy = toleranceText(min(r.Store, r.Keys)) + " (limited by the metadata and the keys)"
@@ -113,6 +116,8 @@ func printRedundancy(w io.Writer, r cluster.Redundancy, separator string) {
 	}
 }
 
+// printConversion describes a conversion of large objects to an erasure code or to replicas. An empty to means no
+// conversion.
 func printConversion(w io.Writer, to string) {
 	const converted = "All objects of 512 KiB or more are converted to "
 	if c, err := ring.ParseCoding(to); err == nil {

@@ -72,6 +72,7 @@ func (p *program) serveUntilSignal(ctx context.Context, cfg config.Config, memor
 	defer stop()
 	for {
 		err := p.runServer(ctx, force, cfg, memory, log, endQuiet)
+		// ErrSetAside means that the node has moved its corrupt metadata store aside, and can fetch a new one.
 		if !errors.Is(err, datadir.ErrSetAside) || ctx.Err() != nil {
 			return err
 		}

@@ -51,6 +51,7 @@ func (p *program) acl() *cobra.Command {
 			}
 			has, err := acl.HasGroup(a[2], uint32(gid))
 			switch {
+			// A missing file, or a file system without ACLs, simply has no entry.
 			case err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errors.ErrUnsupported):
 				return err
 			case a[0] == "has":

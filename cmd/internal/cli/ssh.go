@@ -61,6 +61,7 @@ The exit status is that of ssh.`,
 	c.RunE = func(c *cobra.Command, given []string) error {
 		ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 		defer stop()
+		// Without USER@, at is -1 and the whole argument is the instance ID.
 		at := strings.LastIndexByte(given[0], '@')
 		if err := g.prepare(ctx, given[0][at+1:]); err != nil {
 			return err
@@ -82,6 +83,7 @@ The exit status is that of ssh.`,
 			if err := g.sendNewKey(ctx, key, user); err != nil {
 				return err
 			}
+			// ssh replaces %r with the remote user name.
 			proxy += " --user '%r' --send-key " + proxyArgument(key+".pub")
 		}
 		// ssh takes the first value of an option, so the user's options come first.
@@ -107,6 +109,7 @@ type sshArguments struct {
 }
 
 func parseSSHArguments(all []string) sshArguments {
+	// These are the option letters of ssh that take a value.
 	const withValue = "BbcDEeFIiJLlmOoPpQRSWw"
 	a, n := sshArguments{values: map[byte]string{}}, 0
 	for ; n < len(all) && strings.HasPrefix(all[n], "-") && all[n] != "--"; n++ {

@@ -76,6 +76,7 @@ func (p *program) readStatus(ctx context.Context, c *cobra.Command) (r adminapi.
 	if r, err = cl.Status(ctx); err != nil {
 		return r, err
 	}
+	// server.json exists only while the server is serving.
 	if _, err := datadir.ReadServer(dir); err != nil {
 		return r, fmt.Errorf("the server is starting or stopping: %w", err)
 	}

@@ -44,6 +44,7 @@ never blocks requests; dropped entries are reported on standard error.`,
 	c.Flags().AddFlagSet(filters)
 	asJSON := c.Flags().Bool("json", false, "print a line of JSON for each request")
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		// The random ID lets the server continue each poll where the previous one ended.
 		query := url.Values{"reader": {rand.Text()}}
 		filters.VisitAll(func(f *pflag.Flag) {
 			if f.Changed {

@@ -79,6 +79,7 @@ func groupedUsage(c *cobra.Command) error {
 	fmt.Fprintf(&b, "Usage:\n  %s\n", c.UseLine())
 	var all, shown []string
 	c.Flags().VisitAll(func(f *pflag.Flag) { all = append(all, f.Name) })
+	// The last group collects the flags that no other group has shown.
 	for _, g := range append(FlagGroups(), FlagGroup{"Other", strings.Join(all, " ")}) {
 		set := pflag.NewFlagSet(g.Title, pflag.ContinueOnError)
 		set.SortFlags = false
@@ -104,6 +105,7 @@ func flagAdvice(c *cobra.Command, err error) string {
 			name = word
 		}
 		for _, s := range config.Settings() {
+			// The --admin-listen flag identifies the commands that take server settings.
 			if s.NoFlag && s.Name == name && c.Flag("admin-listen") != nil {
 				return "this setting has no flag; set the variable " + s.Env()
 			}

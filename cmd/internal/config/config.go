@@ -503,6 +503,7 @@ func makeAbsolute(setting string, dirs []string, seen map[string]bool) error {
 		if d == "" {
 			return fmt.Errorf("%s: an empty directory name", setting)
 		}
+		// Reject MinIO's range notation, such as /disk{1...4}, unless a directory really has that name.
 		if expanded, err := ExpandDrives([]string{d}); err != nil || expanded[0] != d {
 			if _, err := os.Stat(d); os.IsNotExist(err) {
 				return fmt.Errorf("%s: ranges as in %s are not expanded; give --%[1]s for each directory", setting, d)

@@ -42,6 +42,7 @@ func normalizeOrigin(name string, origin *string) error {
 		text != u.Scheme+"://"+u.Host || strings.ContainsAny(u.Host, `;,'"*`) {
 		return fmt.Errorf("%s: %q is not a URL without a path, such as https://cloud.example.com", name, *origin)
 	}
+	// Browsers omit the default port from an origin.
 	*origin = strings.TrimSuffix(text, map[string]string{"http": ":80", "https": ":443"}[u.Scheme])
 	return nil
 }

@@ -25,6 +25,7 @@ func (c *Config) validateGuestNames() error {
 			c.PublicDomain)
 	case slices.ContainsFunc(c.DNSNames, func(name string) bool { return !valid(name) }):
 		return fmt.Errorf("dns-name: %q must be host names in lower case such as ns1.example.org", c.DNSNames)
+	// An address that does not parse appears as the zero address.
 	case slices.Contains(c.AddressesOfWebsites(), netip.Addr{}):
 		return fmt.Errorf("website-address: %q must be IP addresses", c.WebsiteAddresses)
 	case c.DNSListen == "":

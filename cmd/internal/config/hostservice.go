@@ -25,6 +25,7 @@ func ParseHostService(s string) (HostService, error) {
 		at = "0.0.0.0:" + at
 	}
 	var err error
+	// The last test rejects a port with leading zeros.
 	if h.At, err = netip.ParseAddrPort(at); err != nil || h.At.Port() == 0 ||
 		strconv.Itoa(int(h.At.Port())) != at[strings.LastIndexByte(at, ':')+1:] {
 		return h, bad

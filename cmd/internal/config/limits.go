@@ -43,6 +43,7 @@ type Limits struct {
 // run as VMs.
 func newLimits(files int, memory int64, devices, replicas int, guests bool) Limits {
 	l := Limits{StoreFiles: storeFiles, DeviceFiles: deviceFiles}
+	// Scale storage down to half of the descriptors. A device needs three per segment, counting its index.
 	if storage := l.StoreFiles + 3*l.DeviceFiles*devices; storage > files/2 {
 		l.StoreFiles = max(files/4, 80) // enough for Pebble
 		l.DeviceFiles = max(files/4/(3*devices), 16)

@@ -68,6 +68,7 @@ func load(fs *pflag.FlagSet, environ []string, c Config, m *Memory) (Config, err
 	}
 	env := envMap(environ)
 	merged := koanf.New("\x00") // names have no levels, so use a delimiter that none contains
+	// origin maps each setting that was given to its source: a file, a variable or a flag.
 	origin := map[string]string{}
 	// Later sources replace earlier ones, so begin with the lowest precedence.
 	if name := configFile(fs, env); name != "" {

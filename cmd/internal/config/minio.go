@@ -138,6 +138,7 @@ func (e minioEnv) setData(drives []string) error {
 
 // setSecret takes a setting from the first variable that is set, or from the file that NAME_FILE names.
 func (e minioEnv) setSecret(setting string, names ...string) error {
+	// Go backward, so that earlier names overwrite later ones.
 	for _, name := range slices.Backward(names) {
 		e.set(setting, e.take(name))
 		file := e.take(name + "_FILE")
@@ -145,6 +146,7 @@ func (e minioEnv) setSecret(setting string, names ...string) error {
 			continue
 		}
 		if _, err := os.Stat(file); err != nil && !filepath.IsAbs(file) {
+			// Docker mounts secrets here.
 			file = filepath.Join("/run/secrets", file)
 		}
 		text, err := readShort(file)
@@ -213,6 +215,7 @@ func ExpandDrives(patterns []string) ([]string, error) {
 		for n := first; n <= last; n++ {
 			expanded = append(expanded, fmt.Sprintf("%s%0*d%s", m[1], len(m[2]), n, m[4]))
 		}
+		// Do not advance i: the results may contain further ranges.
 		dirs = slices.Replace(dirs, i, i+1, expanded...)
 	}
 	return dirs, nil

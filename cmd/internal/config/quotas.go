@@ -33,6 +33,7 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 	const maxQuota = 1_000_000
 	for _, q := range c.Quotas {
 		name, value, _ := strings.Cut(q, "=")
+		// QuotaDefaults handles these names.
 		if _, ok := services.Quotas().Parse(name); ok {
 			continue
 		}

@@ -59,7 +59,8 @@ func (m *Memory) recall(c *Config, origin map[string]string) error {
 		return err
 	}
 	var last map[string][]string
-	// An unreadable manifest is reported later, when the directory is opened.
+	// Ignore the saved settings of a directory that was copied or moved. An unreadable manifest is reported later, when
+	// the directory is opened.
 	if d, err := datadir.ReadManifest(datadir.Home(c.Data)); err == nil && d.Served != nil &&
 		slices.ContainsFunc(c.Data, func(p string) bool { return p == d.Served.Path || slices.Contains(d.Disks, p) }) {
 		last = d.Served.Settings
@@ -67,6 +68,8 @@ func (m *Memory) recall(c *Config, origin map[string]string) error {
 	givesTLS := origin["tls-cert"]+origin["tls-key"]+origin["tls-self-signed"]+origin["tls-acme"] != ""
 	for _, s := range Settings() {
 		values := last[s.Name]
+		// An explicit setting wins. An explicit address also discards all saved endpoint settings, and an explicit
+		// certificate all saved TLS settings.
 		switch {
 		case len(values) == 0, origin[s.Name] != "", !slices.Contains(rememberedSettings(), s.Name),
 			origin["listen"] != "" && slices.Contains(endpointSettings(), s.Name),

@@ -43,6 +43,7 @@ func (r *Release) Newest(ctx context.Context, from Source) (Build, error) {
 		return Build{}, err
 	}
 	directory := base.JoinPath(r.directory + "/")
+	// The images are listed in a checksum file (r.sums) or, without one, in the directory's HTML index.
 	index := directory
 	if r.sums != "" {
 		index = directory.JoinPath(r.sums)
@@ -52,6 +53,7 @@ func (r *Release) Newest(ctx context.Context, from Source) (Build, error) {
 		return Build{}, err
 	}
 	keys, err := r.trustedKeys(ctx, from, base)
+	// keys is nil if no signature is to be checked.
 	if keys != nil && r.sums != "" {
 		text, err = r.signedSums(ctx, keys, index, text)
 	}
@@ -83,6 +85,7 @@ func (r *Release) Newest(ctx context.Context, from Source) (Build, error) {
 	if b.Checksum == "" {
 		b.Checksum, err = fetchOwnSum(ctx, *b.url)
 	}
+	// Without a checksum file, the signature covers the image itself and is checked during the download.
 	if err == nil && keys != nil && r.sums == "" {
 		b.keys = keys
 		b.signature, err = r.fetchSignature(ctx, *b.url)

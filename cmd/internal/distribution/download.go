@@ -137,6 +137,7 @@ func (d *Download) Read(p []byte) (int, error) {
 		return 0, d.failed(err)
 	}
 	if d.verifier != nil {
+		// Collect the verdict if the verifier stopped early, or at EOF, the only error left here.
 		if _, ended := d.verifier.Write(p[:n]); ended != nil || err != nil {
 			if wrong := d.verifier.Close(); wrong != nil {
 				return 0, wrong

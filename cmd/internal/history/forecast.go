@@ -58,6 +58,7 @@ func Predict(ctx context.Context, store *metric.Store, now Disks) (Forecast, err
 	var series [3][]metric.Point // they are recorded together, so they have the same times
 	for i, name := range [...]string{devices, usedBytes, freeBytes} {
 		var err error
+		// The empty node name selects the series of the whole region.
 		if series[i], err = read(ctx, store, "", name, hour, end-(historyHours+1)*hour, end); err != nil {
 			return Forecast{}, err
 		}

@@ -51,6 +51,7 @@ func Read(ctx context.Context, store *metric.Store, node string, seconds, period
 	h := History{end - int64(seconds), end, map[string][]Point{}}
 	names := []string{requests, reservedCPU, reservedMemory, cpu, memory, volumeFreeBytes}
 	if node == "" {
+		// Only the first three metrics exist for the region as well as for each node.
 		names = append(names[:3], clientErrors, serverErrors, bytesIn, bytesOut, s3Latency, apiLatency, usedBytes,
 			freeBytes)
 	}

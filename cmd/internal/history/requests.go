@@ -26,6 +26,7 @@ func (r *Requests) Observe(e *awshttp.Event) {
 		r.api.add(e.Duration)
 	}
 	r.all.Add(1)
+	// 501 Not Implemented counts as a client error, and a truncated response as a server error.
 	if e.Status >= 500 && e.Status != 501 || e.Truncated {
 		r.serverErrors.Add(1)
 	} else if e.Status >= 400 {

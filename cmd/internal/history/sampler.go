@@ -27,6 +27,7 @@ func (s *NodeSampler) Collect(_ context.Context, minute time.Time) {
 	values := s.load()
 	if s.Requests != nil {
 		counted := s.Requests.take()
+		// The region ("") gets all request metrics. The node gets only the first, the request count.
 		s.Recorder.Record(metric.OperatorSource(""), minute, counted...)
 		values = append(values, counted[0])
 	}
@@ -42,6 +43,7 @@ func (s *NodeSampler) load() (values []metric.Value) {
 	if stat, err := proc.Stat(); err == nil {
 		c := stat.CPUTotal
 		busy, idle := c.User+c.Nice+c.System+c.IRQ+c.SoftIRQ+c.Steal, c.Idle+c.Iowait
+		// s.busy is 0 on the first call, which has no interval to measure.
 		if passed := busy - s.busy + idle - s.idle; s.busy > 0 && passed > 0 {
 			values = append(values, one(cpu, 100*(busy-s.busy)/passed))
 		}
@@ -83,6 +85,7 @@ func (s CapacitySampler) Collect(ctx context.Context, minute time.Time) {
 		}
 		s.Recorder.Record(metric.OperatorSource(h.ID), minute, values...)
 	}
+	// The empty node name stands for the whole region.
 	s.Recorder.Record(metric.OperatorSource(""), minute, append(reserved(&all), DisksOf(s.Pool).values()...)...)
 }
 

@@ -65,6 +65,7 @@ func Copy(ctx context.Context, run *Run, from Source, to *Target, s Selection) e
 	names := map[string]bool{}
 	for _, b := range buckets {
 		run.Step("bucket " + b.Name)
+		// Two source buckets can map to the same target name. Only the first is copied.
 		err := fmt.Errorf("another bucket has taken the name %s", b.Name)
 		if !names[b.Name] {
 			names[b.Name], err = true, e.copyBucket(ctx, b)
@@ -173,6 +174,7 @@ type bucketCopy struct {
 	listed   KeySet            // the versions of the source, and the keys with an error
 }
 
+// claim records in the target that the bucket belongs to this migration, and saves the hashes of the applied settings.
 func (c *bucketCopy) claim(ctx context.Context) (migration.ClaimResult, error) {
 	return callTarget(ctx, func() (migration.ClaimResult, error) {
 		return c.to.Admin.ClaimBucket(ctx, migration.Claim{

@@ -35,6 +35,7 @@ func (ch *change) describe(o *Object) (err error) {
 	for _, header := range slices.Sorted(maps.Keys(o.Header)) {
 		if name, ok := strings.CutPrefix(header, "X-Amz-Meta-"); ok {
 			value := get(header)
+			// S3 returns non-ASCII metadata encoded as in RFC 2047.
 			if decoded, err := new(mime.WordDecoder).DecodeHeader(value); err == nil {
 				value = toUTF8(decoded)
 			}
@@ -70,6 +71,7 @@ func (ch *change) describe(o *Object) (err error) {
 	if ch.Lock, err = lockOf(o.Header); err != nil {
 		return err
 	}
+	// The target stores these two hashes. A later run compares them to detect changed data or metadata.
 	ch.Content = xxhash.Sum64(fmt.Appendf(nil, "%d %q %d %t", ch.Size, ch.ETag, ch.Modified.UnixMilli(), ch.Marker))
 	metadata := fmt.Appendf(nil, "%q %q %q %q %d %d %d", ch.Headers, ch.UserMetadata, ch.Tags,
 		ch.StorageClass, ch.Lock.Hold, ch.Lock.Retention.Mode, ch.Lock.Retention.Until.UnixMilli())
@@ -93,6 +95,7 @@ func (ch *change) setChecksum(a checksum.Algorithm, value, kind string) {
 	if len(ch.Parts) > 0 && (kind == "COMPOSITE" || !a.Allows(sum.Type)) {
 		sum.Type = checksum.Composite
 	}
+	// Drop a composite checksum if the parts that it was computed from are unknown.
 	if sum.Type != checksum.Composite || len(ch.Parts) > 0 {
 		ch.Checksum = sum
 	}
@@ -101,6 +104,7 @@ func (ch *change) setChecksum(a checksum.Algorithm, value, kind string) {
 // lockOf parses the Object Lock headers. Malformed values are an error, because a copy without its lock would be
 // unprotected.
 func lockOf(h http.Header) (l object.ObjectLock, err error) {
+	// The indexes equal the values of object.LegalHold and object.LockMode.
 	hold := slices.Index([]string{"", "ON", "OFF"}, strings.ToUpper(h.Get("X-Amz-Object-Lock-Legal-Hold")))
 	mode := slices.Index([]string{"", "GOVERNANCE", "COMPLIANCE"}, strings.ToUpper(h.Get("X-Amz-Object-Lock-Mode")))
 	if mode > 0 {

@@ -48,6 +48,7 @@ func (e *engine) copyIdentities(ctx context.Context, source IdentitySource) erro
 	c := &identityCopy{e, "/migrated/" + e.run.report.ID + "/", map[string]*entity{}, map[string]bool{}}
 	err = c.load(ctx)
 	wanted := map[string]bool{}
+	// put syncs one entity. It does nothing once err holds a fatal error.
 	put := func(kind, plural, name string, change func(have *entity) error) {
 		if err != nil {
 			return
@@ -55,6 +56,7 @@ func (e *engine) copyIdentities(ctx context.Context, source IdentitySource) erro
 		id := kind + " " + strings.ToLower(name) // IAM ignores the case of names
 		have := cmp.Or(c.have[id], &entity{})
 		failure := fmt.Errorf("the account has another %s with this name", kind)
+		// An empty Path means that the entity does not exist yet. Another path means that it is not ours.
 		if !wanted[id] && (have.Path == "" || have.Path == c.path) {
 			failure = change(have)
 		}
@@ -107,6 +109,7 @@ func (c *identityCopy) call(ctx context.Context, out any, action string, pairs .
 		if repeated && statusOf(err) == http.StatusConflict && strings.HasPrefix(action, "Create") {
 			return nil, nil // the response to the first call was lost
 		}
+		// Status 0 means no response, so the call may have taken effect.
 		repeated = statusOf(err) == 0
 		return nil, err
 	})
@@ -144,6 +147,7 @@ func (c *identityCopy) load(ctx context.Context) error {
 		r := out.Result
 		for kind, all := range map[string][]*entity{"user": r.Users, "group": r.Groups, "policy": r.Policies} {
 			for _, e := range all {
+				// Exactly one of the three names is set.
 				c.have[kind+" "+strings.ToLower(e.UserName+e.GroupName+e.PolicyName)] = e
 			}
 		}
@@ -211,6 +215,7 @@ func (c *identityCopy) putUserOrGroup(ctx context.Context, kind, name string, po
 	for _, p := range policies {
 		want = append(want, c.arn(p))
 	}
+	// c.arn("") is the ARN prefix of this migration's policies.
 	attached := slices.DeleteFunc(have.Attached, func(arn string) bool { return !strings.HasPrefix(arn, c.arn("")) })
 	return c.change(ctx, slices.Concat(create,
 		missing(want, attached, "Attach"+kind+"Policy", kind+"Name", name, "PolicyArn"),
@@ -294,6 +299,7 @@ func (c *identityCopy) changeKeys(ctx context.Context, u User, keys []adminapi.A
 		account, err := callTarget(ctx, func() (string, error) {
 			return c.to.Admin.CheckAccessKey(ctx, u.AccessKey, u.SecretKey)
 		})
+		// A returned account means that the key is active and has this secret. Otherwise recreate it.
 		if err != nil || account != "" {
 			return err
 		}

@@ -41,6 +41,7 @@ func (c *bucketCopy) copyVersions(parent context.Context) error {
 	small := make(chan *change, c.Workers)
 	stages, ctx := errgroup.WithContext(parent)
 	waiting := semaphore.NewWeighted(maxWaiting)
+	// A listing error does not cancel the other stages, so the keys listed so far are still copied.
 	var listing error
 	stages.Go(func() error {
 		defer close(keys)
@@ -171,6 +172,7 @@ func (c *bucketCopy) plan(ctx context.Context, keys []Key, to chan<- *task) erro
 	for i, k := range keys {
 		whole := (object.VersionName{Key: k.Name})
 		if k.Err != nil {
+			// Mark the whole key as listed, so that prune keeps all its versions.
 			c.listed.Add(entry(whole))
 			c.run.Skip("object", c.label(whole), k.Err.Error())
 		}
@@ -224,14 +226,17 @@ func (c *bucketCopy) lookup(ctx context.Context, all []*task) error {
 // overwritten, so it can move.
 func setOrder(versions []*task) {
 	fixed := func(t *task) bool { return t.have.Order != 0 && t.name.ID != rows.NullVersion }
+	// Go from oldest to newest, placing each version above the previous one. An Order of 0 means not in the target.
 	below, now := int64(0), time.Now().UnixMilli()
 	for _, t := range slices.Backward(versions) {
 		t.order = max(below+orderStep, min(max(t.version.Modified.UnixMilli(), 0), now)*1e6)
+		// Keep an existing position that is still in order and at most a millisecond too low.
 		if t.have.Order > below && t.have.Order >= t.order-1e6 || fixed(t) {
 			t.order = t.have.Order
 		}
 		below = t.order
 	}
+	// A fixed position may be lower than an older version's. Move the older version below it.
 	for i := 1; i < len(versions); i++ {
 		if t := versions[i]; !fixed(t) {
 			t.order = min(t.order, versions[i-1].order-1)

@@ -40,6 +40,7 @@ func confinePolicy(run *Run, name, account string, document []byte) (_ []byte, p
 		return nil, false, err
 	}
 	var all, kept []json.RawMessage
+	// Statement may be a single object instead of a list.
 	if json.Unmarshal(members["Statement"], &all) != nil {
 		all = []json.RawMessage{members["Statement"]}
 	}

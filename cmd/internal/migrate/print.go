@@ -18,6 +18,7 @@ func FormatProgress(p migration.Progress) string {
 	const width = 20
 	line := fmt.Sprintf("[%-*s] %2.0f%% %d of %d, %s", width, strings.Repeat("=", int(p.Fraction*width)),
 		100*p.Fraction, p.Items, p.TotalItems, formatBytes(p.Bytes))
+	// SecondsLeft is -1 while there is no estimate.
 	if p.SecondsLeft >= 0 {
 		line += fmt.Sprintf(", %v left", time.Duration(p.SecondsLeft)*time.Second)
 	}

@@ -66,6 +66,7 @@ type sample struct {
 func NewRun(o Options) *Run {
 	// The source may control Identity. Hash the kind and account too, so that it cannot impersonate another source.
 	source := xxhash.Sum64String(o.Kind + " " + o.Account + " " + cmp.Or(o.Identity, o.Source))
+	// Keep the ID nonzero: 0 marks a version that no migration wrote.
 	r := &Run{DryRun: o.DryRun, source: source | 1}
 	r.report = migration.Report{
 		ID: fmt.Sprintf("%016x", r.source), Kind: o.Kind, Source: printable(o.Source), DryRun: o.DryRun,
@@ -185,6 +186,7 @@ func (r *Run) snapshot(findings int) migration.Report {
 		r.samples = r.samples[1:]
 	}
 	cost := func(items, bytes int64) float64 {
+		// Some sources cannot total their bytes. Estimate from the item count alone.
 		if p.TotalBytes == 0 {
 			bytes = 0
 		}

@@ -51,6 +51,7 @@ func (c *bucketCopy) finishSettings(ctx context.Context) error {
 
 func (c *bucketCopy) applySettings(ctx context.Context, names []string) error {
 	for _, name := range names {
+		// A nil entry is a setting that could not be read, and is left alone. A missing entry is deleted.
 		document, present := c.settings.Documents[name]
 		if document == nil && (present || name == "versioning" || name == "object-lock") { // these two are permanent
 			continue
@@ -81,6 +82,7 @@ func (c *bucketCopy) apply(ctx context.Context, name string, document []byte, pu
 		}
 		c.run.Work("bucket settings changed", 1)
 		c.applied[name] = hash
+		// claim saves c.applied in the target, for the next run.
 		if _, err := c.claim(ctx); err != nil {
 			return err
 		}

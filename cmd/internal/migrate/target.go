@@ -101,6 +101,7 @@ func callTarget[T any](ctx context.Context, call func() (T, error)) (T, error) {
 	var failing time.Time
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 2*time.Second) {
 		out, err := call()
+		// Status 0 means no response, which is retried.
 		if status := statusOf(err); err == nil || status != 0 && !isRetryableStatus(status) {
 			return out, err
 		}

@@ -38,7 +38,9 @@ func (ch *change) weight() int {
 // batched.
 func (c *bucketCopy) copy(ctx context.Context, t *task, small chan<- *change) error {
 	var read atomic.Int64
+	// Reads advance the progress as they go. Correct it for bytes that were skipped or read twice.
 	defer func() { c.run.Advance(1, t.version.Size-read.Load()) }()
+	// Retry repeats after source failures, and callTarget after target failures.
 	ch, err := Retry(ctx, func() (ch *change, err error) {
 		_, unavailable := callTarget(ctx, func() (any, error) {
 			if ch, err = c.attempt(ctx, t, &read); errors.Is(err, errUpload) {
@@ -70,6 +72,7 @@ var errUpload = errors.New("storing the version")
 // It adds the number of data bytes read to read.
 func (c *bucketCopy) attempt(ctx context.Context, t *task, read *atomic.Int64) (*change, error) {
 	switch {
+	// An earlier run copied this version. Compare hashes without reading its data.
 	case t.have.Source == c.run.source:
 		ch, _, err := c.open(ctx, t, false)
 		if err != nil {
@@ -84,6 +87,7 @@ func (c *bucketCopy) attempt(ctx context.Context, t *task, read *atomic.Int64) (
 			c.record(ch, adminapi.ImportResult{Verified: ch.Verified})
 			return nil, nil
 		}
+	// A nonzero Order means that the target has this version.
 	case t.have.Order != 0 && !c.Overwrite:
 		return nil, errors.New("the target has an object that is not from this source; --overwrite replaces it")
 	}
@@ -91,6 +95,7 @@ func (c *bucketCopy) attempt(ctx context.Context, t *task, read *atomic.Int64) (
 	if stream != nil {
 		defer stream.Close()
 	}
+	// Delete markers and dry runs have no data to read.
 	if err != nil || stream == nil {
 		return ch, err
 	}

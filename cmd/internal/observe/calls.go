@@ -43,10 +43,12 @@ func (b BilledCalls) countCall(p *meter.Product, e *awshttp.Event) {
 		return
 	}
 	payer := meter.Resource{Account: e.Account, Service: p.Service}
+	// Attribute the call to a resource only if that is the caller's own, in this service.
 	if a, _ := arn.Parse(e.Resource); a.Account == e.Account && a.Service == p.Service && p.Calls != "" {
 		payer.ID = a.Resource
 	}
 	n := int64(1)
+	// Some services, such as SQS, bill a large payload as several requests.
 	if p.Chunked {
 		n = meter.Chunks(max(e.BytesIn, e.BytesOut))
 	}

@@ -25,6 +25,7 @@ func (c Cluster) Collect(ch chan<- prometheus.Metric) {
 	if len(shards) == 0 {
 		return
 	}
+	// The helpers below use the value that labels has when they are called.
 	var labels prometheus.Labels
 	number := func(name, help string, v uint64) {
 		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("aureole_cluster_"+name, help, nil, labels),

@@ -44,6 +44,7 @@ type denial struct {
 	own       []byte // redacted for the caller's account; nil if identical to whole
 }
 
+// size returns the bytes that a denial counts for. Its minimum makes the byte limit enforce maxDenials too.
 func (d *denial) size() int { return max(len(d.whole)+len(d.own), maxDenialBytes/maxDenials) }
 
 // Observe implements awshttp.Observer.

@@ -50,6 +50,7 @@ func (e *events) shouldLog(row []byte, now instanceState) bool {
 		before, known = e.old[string(row)]
 	}
 	news := known && before.state != now.state || !known && now.changed >= max(e.since, e.horizon)
+	// Start a new generation. Move the horizon past the dropped states, so that they are not logged again.
 	if e.recent == nil || len(e.recent) >= maxRemembered {
 		for _, forgotten := range e.old {
 			e.horizon = max(e.horizon, forgotten.changed+1)
@@ -118,6 +119,7 @@ func (e *events) put(row, value []byte, mayBeOld bool) {
 		switch {
 		case known:
 			return before != state
+		// The snapshot may have been logged and then evicted, so log only a change of the last minute.
 		case e.forgot && (mayBeOld || state == records.SnapshotCompleted):
 			return changed >= max(e.since, records.Millis(time.Now().Add(-time.Minute)))
 		}

@@ -47,6 +47,7 @@ func (x *explanation) add(d *iam.Denial, statements []policy.Match) {
 		x.Decision = "explicitDeny"
 	}
 	for _, m := range statements {
+		// Failed names the element that kept the statement from applying.
 		if m.Failed == "" {
 			x.Matched = append(x.Matched, describeStatement(m))
 		} else {

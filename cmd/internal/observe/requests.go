@@ -65,6 +65,7 @@ func (r *Requests) operation(name string) *operation {
 			o.class[i] = r.total.WithLabelValues(name, class)
 		}
 	}
+	// 1xx statuses count as "other".
 	for i := range 2 {
 		o.class[i] = r.total.WithLabelValues(name, classes[0])
 	}

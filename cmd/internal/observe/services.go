@@ -17,6 +17,7 @@ type Services struct {
 
 // Observe implements awshttp.Observer.
 func (s *Services) Observe(e *awshttp.Event) {
+	// Strip the service prefix, if any, as in "kms:Encrypt".
 	s.requests(e.Service).count(e, e.Operation[strings.IndexByte(e.Operation, ':')+1:])
 }
 

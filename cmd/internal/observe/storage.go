@@ -254,6 +254,7 @@ func (s *storage) Collect(ch chan<- prometheus.Metric) {
 		send(f.value, f.of(usage))
 	}
 	for _, u := range s.src.Devices() {
+		// Hint is the path of the device's directory.
 		id, path := strconv.Itoa(int(u.Device.ID)), u.Device.Hint
 		health := u.Health.String()
 		if !u.Attached {

@@ -48,6 +48,7 @@ type failures struct {
 // failedByServer reports whether a request has failed for a reason that its client can do nothing about.
 func failedByServer(e *awshttp.Event) bool {
 	switch {
+	// The request succeeded as a whole, but an item of a batch may have failed.
 	case e.Code == "":
 		return e.PartErr != nil && errs.OfServer(e.PartErr)
 	case e.Code == "InternalError", e.Code == "InternalFailure",

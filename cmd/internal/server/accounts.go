@@ -43,6 +43,7 @@ func (s *Server) limitAccounts(ctx context.Context) error {
 		return err
 	}
 	s.onClose("budget", ledger.Close)
+	// From here on, commits are checked against the account's record-bytes quota.
 	s.store.SetGuard(ledger.Admit)
 	s.accounts.quotas.AddMeter(quota.RecordBytes, ledger.Used)
 	limits := func(account string) throttle.Limits {
@@ -66,6 +67,7 @@ func (s *Server) interfacesOf(ctx context.Context, account string) (ids []string
 	}
 	defer nets.Release()
 	err = s.ec2.networks.CatchUp(ctx)
+	// Start at the beginning, with no limit.
 	for _, e := range nets.InterfacesAfter("", 0) {
 		ids = append(ids, e.ID)
 	}

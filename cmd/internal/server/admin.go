@@ -114,6 +114,7 @@ func (s *Server) warnings() []string {
 
 // resourcePolicies returns the services that store resource policies.
 func (s *Server) resourcePolicies() []policycheck.Source {
+	// A compute-only node has only its share of the metadata, without these policies.
 	if s.hasShare() {
 		return nil
 	}

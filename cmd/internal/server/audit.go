@@ -87,6 +87,7 @@ func (s *Server) actingAs(ctx context.Context, service string) context.Context {
 		case <-s.monitor.auditOpened: // imports can start before the audit log is open
 		case <-ctx.Done():
 		}
+		// Check again: if both channels were ready, the first select may have picked ctx.Done.
 		select {
 		case <-s.monitor.auditOpened:
 			if r, ok := recorder().(*cloudtrail.Recorder); ok {

@@ -27,6 +27,7 @@ func (s *Server) openBackups(context.Context) error {
 }
 
 func (s *Server) takeSnapshot(ctx context.Context, place string) (recovery.Snapshot, func(), error) {
+	// RequireStore fails on a compute-only node. Its argument completes the error message.
 	if err := s.node.RequireStore("make a backup"); err != nil {
 		return recovery.Snapshot{}, nil, err
 	}

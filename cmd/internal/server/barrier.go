@@ -41,6 +41,7 @@ func (s *Server) watchNodes(ctx context.Context) error {
 	resolved := map[string][]netip.Addr{} // a name keeps its addresses while the resolver fails
 	read := func(ctx context.Context) error {
 		p := s.node.Peer()
+		// A standalone server has no other nodes.
 		if p == nil {
 			return nil
 		}

@@ -71,6 +71,7 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 			return s.ec2.images.OpenVersion(ctx, who, bucket, key, id) // this is opened later
 		},
 	})
+	// A compute-only node has only its share of the metadata, and leaves account setup to other nodes.
 	if s.hasShare() {
 		return nil
 	}
@@ -117,6 +118,7 @@ func (s *Server) openControlPlane(ctx context.Context) (err error) {
 	if s.node.ComputeOnly() {
 		c.Chunks = hostapi.Chunks{Client: s.node.HostAPI()}
 	}
+	// vmie is the service name of VM Import/Export, under which the audit log records this background work.
 	s.ec2.compute, err = controlplane.Open(controller.WithGate(s.actingAs(ctx, "vmie"), s.accounts.gate), c)
 	if err != nil {
 		return err

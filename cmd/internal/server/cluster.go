@@ -29,7 +29,8 @@ func (s *Server) join(ctx context.Context) (err error) {
 		Address: s.cfg.ClusterAddress, EndpointIP: endpoint, Network: s.cfg.Machine.Network,
 		Name: s.cfg.NodeName, Zone: s.cfg.NodeZone, Region: s.cfg.Region, Host: s.cfg.Hypervisor != "off",
 		ElectionTimeout: s.cfg.ElectionTimeout, Peers: s.cfg.ClusterPeers, Logger: s.log, Shares: s.declared.Hosts,
-		NewGuard:          s.newHostGuard,
+		NewGuard: s.newHostGuard,
+		// Identity creates the key for instance identity documents on first use.
 		CreateSharedFiles: func() error { _, err := s.host.keys.Identity(); return err },
 	})
 	if err != nil {

@@ -24,6 +24,7 @@ func (s *Server) listenConsole(ctx context.Context) (err error) {
 		return nil
 	case "auto":
 		host, port, _ := net.SplitHostPort(s.cfg.Listen)
+		// If the endpoint takes any free port, so does the console.
 		if port != "0" {
 			port = defaultConsolePort
 		}

@@ -20,6 +20,7 @@ func (s *Server) addSimulatedImage(ctx context.Context) error {
 	spec, kernel := image.Simulated()
 	img, err := s.ec2.compute.Images.ImageNamed(ctx, root.Principal.AccountID, spec.Name)
 	if img == nil && err == nil {
+		// AddImage asks for parts until io.EOF. The kernel is the only one.
 		sent := false
 		_, err = s.ec2.compute.Images.AddImage(ctx, root.Principal.AccountID, spec, func() (image.Part, error) {
 			if sent {

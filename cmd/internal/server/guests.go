@@ -73,6 +73,7 @@ func (s *Server) identifyGuest(
 ) (account, id string, _ error) {
 	var claimed struct{ InstanceID string }
 	guest, ok := from.(*iam.VPCClient)
+	// Empty results without an error mean that the caller is not the instance that it claims to be.
 	if !ok || guest.Interface == "" || json.Unmarshal(document, &claimed) != nil {
 		return "", "", nil
 	}
@@ -102,6 +103,7 @@ func (s *Server) openGuestEndpoint(context.Context) error {
 		return nil
 	}
 	c := netfw.EndpointConfig{Port: s.guestEndpointPort(), Connections: max(s.limits.Connections/2, 1)}
+	// The setting is a host name rather than "on".
 	if host == s.cfg.GuestEndpoint {
 		c.Names = []string{host}
 		if slices.Contains(s.cfg.Domains, host) {

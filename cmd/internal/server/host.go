@@ -75,6 +75,7 @@ func (s *Server) startHost(ctx context.Context) error {
 	if s.cfg.Hypervisor == "off" {
 		return nil
 	}
+	// A problem with the instance disk does not stop the server. The supervisor tries again below.
 	if err := s.storage.devices.PrepareInstances(s.cfg.InstanceDir); err != nil &&
 		!errors.Is(err, datadir.ErrInstanceDisk) {
 		return fmt.Errorf("directory of instances: %w", err)
@@ -159,7 +160,8 @@ func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ superviso
 		Logger: s.log.With("part", "agent"), Kind: s.cfg.Hypervisor, MemoryMiB: s.cfg.HostMemory >> 20,
 		Overcommit: s.cfg.VCPUOvercommit, IAM: s.identity.iam, RoleRotation: s.cfg.RoleRotation,
 		ShutdownTimeout: s.cfg.GuestShutdown,
-		Address:         s.host.calls.Address, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
+		// Keeper is the command line of the fencing process: this binary's hidden "fence" command.
+		Address: s.host.calls.Address, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
 		Controllers: &s.controllers, ShareWarm: s.cfg.ShareWarmImages, Roles: s.node.Secrets(),
 		FlowLogs: s.node.DeliverFlowLogs(s.ec2.flowLogs.Deliver), Recorder: s.cloudWatch.recorder,
 		Egress: s.cfg.Egress(),

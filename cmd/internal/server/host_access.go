@@ -93,6 +93,7 @@ func (s *Server) issueCertificate(from netip.Addr, r *cluster.CertificateRequest
 
 // certifyHost gets the certificate of a compute-only node with --tls-self-signed.
 func (s *Server) certifyHost(context.Context) error {
+	// openTLS sets startIssued only on such a node.
 	if s.listeners.startIssued == nil {
 		return nil
 	}
@@ -114,6 +115,7 @@ func (s *Server) useHostAPI(c *agent.Config) {
 // a host forwards. A host is trusted for the public addresses of its guests' VPCs, and for other clients only if it is
 // a trusted proxy.
 func (s *Server) trustsForwardedAddress(ctx context.Context, node peer.Caller, guest *iam.VPCClient) bool {
+	// The client is not a guest.
 	if guest == nil {
 		return slices.ContainsFunc(prefixes(s.cfg.TrustedProxies), func(p netip.Prefix) bool {
 			return p.Contains(node.Address)

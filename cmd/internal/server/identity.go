@@ -70,6 +70,7 @@ func (s *Server) rotateExposedKey(ctx context.Context) error {
 		return err
 	}
 	_, failure := s.identity.masterKey.Rotate(ctx, masterkey.MaxKeepSessions)
+	// Sync returns the key's versions. If none was added, the rotation has not begun.
 	if after, err := s.node.Keyring().Sync(ctx); err != nil || len(after) == len(before) {
 		return cmp.Or(failure, err)
 	}

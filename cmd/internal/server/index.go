@@ -31,6 +31,7 @@ func (s *Server) openIndex(ctx context.Context) (err error) {
 		return err
 	}
 	s.onClose("index", s.index.Close)
+	// Started reports whether a server has ever completed a start on this directory.
 	if c.Connect != nil && !s.dir.Started() && s.store.Standalone() {
 		if err := s.index.Move(ctx); err != nil {
 			return fmt.Errorf("index-store: %w", err)

@@ -13,6 +13,7 @@ import (
 // watchHostAddresses periodically excludes the IP addresses of this node, its routers and all hosts from allocation to
 // tenants.
 func (s *Server) watchHostAddresses(ctx context.Context) error {
+	// A compute-only node has only its share of the metadata, and allocates no addresses.
 	if s.hasShare() {
 		return nil
 	}

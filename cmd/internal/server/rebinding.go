@@ -79,6 +79,7 @@ func mayBeRebound(fctx *fasthttp.RequestCtx) bool {
 		return true // these check no signature, and count failures by address
 	}
 	query := fctx.QueryArgs()
+	// An S3 POST upload is exempt, because any page can already submit such a form cross-origin.
 	form := fctx.IsPost() && query.Len() == 0 && bytes.HasPrefix(h.ContentType(), []byte("multipart/form-data"))
 	return !form && len(bytes.TrimSpace(h.Peek("Authorization"))) == 0 && !query.Has("X-Amz-Signature") &&
 		!query.Has("Signature")

@@ -28,6 +28,7 @@ func (s *Server) openRegions(ctx context.Context) (err error) {
 		Name: s.cfg.Region, State: s.identity.pair, IAM: s.identity.iam, Closed: s.accounts.closed,
 		Logger: s.log.With("part", "region"), Endpoint: s.listeners.api.Addr().String(), Network: s.cfg.Machine.Network,
 	}
+	// pair is nil on a compute-only node.
 	if s.cfg.RegionListen != "" && s.identity.pair != nil {
 		if s.listeners.region, err = c.Network.Listen(ctx, "tcp", s.cfg.RegionListen); err != nil {
 			return fmt.Errorf("region-listen: %w", err)

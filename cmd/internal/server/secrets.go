@@ -19,6 +19,7 @@ func (s *Server) startSecretSweeper(context.Context) error {
 			return secrets.Sweep(ctx, now, s.accounts.closed.Closed, s.cloudWatch.recorder)
 		}),
 	})
+	// Only the cluster's coordinator node runs the sweeper.
 	s.background("deleted secrets", func(ctx context.Context) { kv.Coordinate(ctx, s.store, sweeper.Run) })
 	return nil
 }

@@ -59,6 +59,7 @@ func (s *Server) refuseClients(ctx context.Context) (stop func()) {
 		_ = refuser.Shutdown(brief)
 		_ = refuser.Close()
 		serving.Wait()
+		// Clear the deadline with which borrowedListener.Close interrupted Accept.
 		for _, l := range listeners {
 			_ = l.SetDeadline(time.Time{})
 		}

@@ -118,6 +118,7 @@ func (s *Server) openObjects(ctx context.Context) (err error) {
 	paired := delivery.Peer{Service: s.identity.regions}
 	s.s3.objects, err = object.Open(controller.WithGate(ctx, s.accounts.gate), object.Config{
 		Store: s.index, Blobs: s.storage.devices.Manager.Pool(), IAM: s.identity.iam, Region: s.cfg.Region,
+		// The setting 0 disables inlining, which object.Config expresses as -1.
 		Grace: s.cfg.DeleteGrace, InlineLimit: cmp.Or(int(s.cfg.InlineLimit), -1),
 		EmbeddedShards: s.store.Shards(), ExternalIndex: s.index.External,
 		Publisher: s.sources(), Replicator: s.s3.replicas, Peer: paired, Workers: !s.node.ComputeOnly(),

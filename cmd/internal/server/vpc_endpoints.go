@@ -51,6 +51,7 @@ func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClie
 	}
 	defer nets.Release()
 	direct := ""
+	// Direct means that the guest connected to an interface endpoint's own address.
 	if guest.Direct {
 		direct = guest.Endpoint
 	}
@@ -72,6 +73,7 @@ func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClie
 			"This service is not reachable through a VPC endpoint, and the guest has no public address or NAT gateway."
 	}
 	if doc := nets.EndpointPolicy(guest.Endpoint); doc != nil {
+		// These services have an IAM action prefix that differs from their signing name.
 		inPolicies := map[string]string{"monitoring": "cloudwatch", "tagging": "tag"}
 		guest.Policy = &iam.EndpointPolicy{Document: doc, Service: cmp.Or(inPolicies[service], service)}
 	}
@@ -97,5 +99,6 @@ func (s *Server) runsGuest(ctx context.Context, node string, guest *iam.VPCClien
 	owns := slices.ContainsFunc(nic.Addresses, func(a network.Address) bool { return a.Private == guest.Private }) ||
 		slices.ContainsFunc(nic.Prefixes, func(p netip.Prefix) bool { return p.Contains(guest.Private) })
 	i, err := s.ec2.compute.Instances.Instance(ctx, nic.Account, nic.Attachment.Instance)
+	// During a migration, the destination host counts too.
 	return owns && err == nil && (i.Host == node || i.MoveTo == node)
 }

@@ -27,6 +27,7 @@ func (s *Server) withWelcome(next fiber.Handler) fiber.Handler {
 		fctx := c.Context()
 		h := &fctx.Request.Header
 		const chunked = -1
+		// Pass on everything but a browser's unsigned GET of "/", without a body, for a host that names no bucket.
 		if string(h.RequestURI()) != "/" || !fctx.IsGet() || h.ContentLength() > 0 || h.ContentLength() == chunked ||
 			len(h.Peek("Authorization")) > 0 || s.front.s3.NamesBucket(string(fctx.Host())) ||
 			!bytes.HasPrefix(h.Peek("Accept"), []byte("text/html")) ||

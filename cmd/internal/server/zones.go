@@ -33,6 +33,7 @@ func (s *Server) startHealthChecks() {
 
 // localView returns a view of this node's local copy of the metadata, which may be stale.
 func (s *Server) localView(ctx context.Context) (kv.View, error) {
+	// A compute-only node keeps only its share of the metadata.
 	if s.hasShare() {
 		return s.store.Share().(interface{ LastView() kv.View }).LastView(), nil
 	}
@@ -51,6 +52,8 @@ func (s *Server) catchUpCopy(ctx context.Context) error {
 	return s.store.CatchUp(ctx)
 }
 
+// zonesInSync reports whether the nodes that resolve an account's zones have all changes so far. For a private zone,
+// these include the account's hosts.
 func (s *Server) zonesInSync(ctx context.Context, account string, private bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()

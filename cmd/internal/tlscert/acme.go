@@ -78,6 +78,7 @@ func (a *ACME) forHandshake(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 	if a.issued[name] == nil {
 		name = a.cfg.Names[0]
 	}
+	// This is the ACME server's TLS-ALPN-01 challenge, which comes before any certificate exists.
 	if slices.Equal(hello.SupportedProtos, []string{acme.ALPNProto}) {
 		return a.manager.GetCertificate(&tls.ClientHelloInfo{ServerName: name, SupportedProtos: hello.SupportedProtos})
 	}

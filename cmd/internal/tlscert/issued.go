@@ -92,6 +92,7 @@ func (s *Source) obtain(dir string, names []string, issue Issuer, now time.Time)
 	if err := os.MkdirAll(own, 0o700); err != nil {
 		return fmt.Errorf("tls: %w", err)
 	}
+	// An empty leaf means that the other node has no CA. Fall back to a CA of this node's own.
 	if len(leaf) > 0 {
 		err = writePair(s.secrets, s.certFile, s.keyFile, leaf, key)
 	} else if err = ensure(s.secrets, own, s.certFile, s.keyFile, names, now); err == nil {

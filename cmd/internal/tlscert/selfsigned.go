@@ -166,7 +166,7 @@ func loadPair(secrets datadir.Secrets, certFile, keyFile string) (*x509.Certific
 	}
 	ec, ok := key.(*ecdsa.PrivateKey)
 	if !ok || !ec.PublicKey.Equal(cert.PublicKey) {
-		// A crash between the two writes has left a new certificate with an old key. Create both again.
+		// A crash between the two writes has left a new key with an old certificate. Create both again.
 		return nil, nil, fs.ErrNotExist
 	}
 	return cert, ec, nil

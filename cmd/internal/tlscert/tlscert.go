@@ -71,6 +71,7 @@ func (s *Source) Config() *tls.Config {
 // current returns the certificate, reloading it if a check is due. It waits at most a second for the reload, because
 // the disk may hang.
 func (s *Source) current(now time.Time) *tls.Certificate {
+	// Another handshake is checking the files. Do not wait for it.
 	if !s.mu.TryLock() {
 		return s.cert.Load()
 	}
@@ -79,6 +80,7 @@ func (s *Source) current(now time.Time) *tls.Certificate {
 		return s.cert.Load()
 	}
 	checked := make(chan struct{})
+	// The goroutine takes over the lock, and may outlive this call.
 	go func() {
 		defer close(checked)
 		defer s.mu.Unlock()

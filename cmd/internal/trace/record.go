@@ -66,6 +66,7 @@ func recordOf(e *awshttp.Event) (r Record, size int) {
 	if e.Remote != nil {
 		r.Remote = keep(e.Remote.String())
 	}
+	// 240 bytes is about the size of the struct itself.
 	return r, size + 240
 }
 
@@ -95,6 +96,7 @@ func (r *Record) Text() string {
 
 // quoteIfNeeded quotes a text that has a space, a quote or a character that cannot be printed.
 func quoteIfNeeded(s string) string {
+	// Quote adds more than the two quotation marks only if it has escaped something.
 	if quoted := strconv.Quote(s); len(quoted) != len(s)+2 || strings.Contains(s, " ") {
 		return quoted
 	}

@@ -46,6 +46,7 @@ func ParseValue(a Algorithm, s string) (Value, error) {
 		return Value{Algorithm: a, Type: FullObject, Sum: sum}, nil
 	}
 	parts, err := strconv.Atoi(n)
+	// Atoi accepts a plus sign and leading zeros, which would be second spellings of the same value.
 	if err != nil || parts < 1 || parts > MaxParts || n[0] == '+' || n[0] == '0' {
 		return Value{}, fmt.Errorf("%w: %v with %q parts", ErrMalformed, a, clip(n))
 	}

@@ -223,7 +223,8 @@ func (c *engine) enqueue(key any, urgent bool) {
 		c.counters.keys.Add(1)
 	}
 	e.due, e.urgent = true, e.urgent || urgent
-	// A timer that cannot be stopped has fired, and is about to serve the key.
+	// Start a goroutine for a new key, or for a waiting key that may run now. A timer that cannot be stopped has fired,
+	// and is about to serve the key.
 	if ctx := c.running; ctx != nil && (!known || e.timer != nil && e.mayRun() && e.timer.Stop()) {
 		e.timer = nil
 		c.goroutines.Go(func() { c.serve(ctx, key, e) })
@@ -374,6 +375,7 @@ type Starter interface {
 // RunTogether runs controllers until ctx is done. Unlike RunAll, it needs no goroutine for each.
 func RunTogether(ctx context.Context, all ...Starter) {
 	for _, c := range all {
+		// Start runs now. Only the wait function that it returns is deferred.
 		defer c.Start(ctx)()
 	}
 }

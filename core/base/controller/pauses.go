@@ -141,11 +141,13 @@ func (c *engine) unlessPaused(ctx context.Context, account string, key any) (Res
 	}
 	call, cancel := context.WithCancel(ctx)
 	defer cancel()
+	// The ID includes the controller, because different controllers may have equal keys.
 	if !p.enter(account, &cancel, [2]any{c, key}, func() { c.enqueue(key, true) }) {
 		return Result{}, nil
 	}
 	defer p.leave(&cancel)
 	result, err := c.unlessQuarantined(call, account, key)
+	// A pause or a suspension interrupted the call. That is not a failure.
 	if call.Err() != nil && ctx.Err() == nil {
 		c.enqueue(key, true) // the next call waits for the end of the pause
 		return Result{}, nil

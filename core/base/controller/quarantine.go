@@ -83,6 +83,7 @@ func OpenQuarantine(stored []byte, save func([]byte)) *Quarantine {
 		if item == nil {
 			continue
 		}
+		// The previous process died while this item was running.
 		if item.Running {
 			item.Crashes++
 		}

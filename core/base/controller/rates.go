@@ -65,6 +65,7 @@ func (r *Rates) spend(account string, tokens float64) (*bucket, time.Duration) {
 
 // admit waits until a round may start, and pays for the round's first call.
 func (r *Rates) admit(ctx context.Context, account string) error {
+	// Spending 0 tokens only refills and inspects the bucket.
 	b, _ := r.spend(account, 0)
 	if b == nil {
 		return nil
@@ -90,6 +91,7 @@ func (r *Rates) admit(ctx context.Context, account string) error {
 // CountCall counts an API call or an outgoing request against the rate limit of the calling Reconcile's account. It
 // never waits, and any goroutine may call it. It does nothing unless the controller has Config.RateLimited.
 func CountCall(ctx context.Context) {
+	// admit has already paid for the first call.
 	if w, ok := ctx.Value(workerKey{}).(*worker); ok && w.calls.Add(1) > 1 {
 		w.rates.spend(w.account, 1)
 	}

@@ -39,6 +39,7 @@ type streak struct {
 // after returns the streak after one more attempt.
 func (s *streak) after(err error) *streak {
 	switch {
+	// A tenant's error or a transaction conflict ends the streak, as a success does.
 	case err == nil || !errs.OfServer(err) || errors.Is(err, kv.ErrConditionFailed):
 		return nil
 	case s == nil:
@@ -82,6 +83,7 @@ func (c *engine) examine(all *troubles) {
 	served := map[string]bool{} // accounts with a running key; their other keys are not overdue
 	for key, e := range c.keys {
 		all.failing(c.cfg.Name, e.failing)
+		// A job without keys is overdue if its next run has waited too long for the current one.
 		if e.active && key == (Singleton{}) && e.due {
 			all.waiting(c.cfg.Name, e.since, longestJob)
 		} else if e.active && e.account != "" {
@@ -139,6 +141,7 @@ func (m *Metrics) RecordQueueAge(name string, id any, oldest time.Time) {
 		if oldest.IsZero() {
 			delete(m.queues, q)
 		} else {
+			// Clamp the age between zero and the age that the previous record has reached, which is zero at first.
 			m.queues[q] = now.Add(-min(max(now.Sub(oldest), 0), now.Sub(cmp.Or(m.queues[q], now))))
 		}
 	})

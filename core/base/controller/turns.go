@@ -81,6 +81,7 @@ func (t *FairSemaphore) acquire(ctx context.Context, account string) (waited boo
 	t.grant()
 	t.mu.Unlock()
 
+	// grant may have given this caller a spare slot at once, which does not count as waiting.
 	select {
 	case <-granted:
 		return false, nil
@@ -94,6 +95,7 @@ func (t *FairSemaphore) acquire(ctx context.Context, account string) (waited boo
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	select {
+	// The slot was granted just as ctx ended. Give it back.
 	case <-granted:
 		t.free(s)
 	default:
@@ -130,6 +132,7 @@ func (t *FairSemaphore) requeue(s *accountSlots) {
 func (t *FairSemaphore) grant() {
 	for len(t.waiting) > 0 {
 		s := slices.MinFunc(t.waiting, func(a, b *accountSlots) int { return a.held - b.held })
+		// Stop if all slots are taken, or if only spare ones are left and every waiting account has a slot.
 		if t.used >= t.slots+t.spare || t.used >= t.slots && s.held > 0 {
 			return
 		}

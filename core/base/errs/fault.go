@@ -20,6 +20,7 @@ func OfServer(err error) bool {
 	switch e.Kind {
 	case Internal, Corrupt, NoSpace:
 		return true
+	// The kind also covers an exceeded deadline, which does count as a fault.
 	case Canceled:
 		return !errors.Is(err, context.Canceled)
 	case Unavailable: // other reasons indicate capacity or rate limits

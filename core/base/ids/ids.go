@@ -144,6 +144,7 @@ func KindOf(id string) (Kind, bool) {
 		return "", false
 	}
 	k := Kind(id[:i])
+	// A fleet's UUID contains dashes, so its kind ends at the first dash instead of the last.
 	if first, _, _ := strings.Cut(id, "-"); Kind(first) == Fleet || Kind(first) == SpotFleet {
 		k = Kind(first)
 	}

@@ -109,6 +109,7 @@ func NotFound(k Kind, list ...string) error {
 	if len(list) > 1 {
 		noun, verb = noun+"s", "do"
 	}
+	// EC2 puts image IDs in brackets in this message.
 	if k == Image {
 		text = "[" + text + "]"
 	}

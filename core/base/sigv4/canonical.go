@@ -123,6 +123,7 @@ func appendPathTwice(dst []byte, path string) []byte {
 			dst = append(dst, '/')
 		}
 	}
+	// Every segment was written with a trailing slash. Keep the last one only if the path names a directory.
 	if n := len(dst); n > start+1 && !strings.HasSuffix(path, "/") && !strings.HasSuffix(path, "/.") &&
 		!strings.HasSuffix(path, "/..") {
 		dst = dst[:n-1]

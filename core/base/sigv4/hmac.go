@@ -36,6 +36,7 @@ func HMAC(key *[32]byte, msg []byte) [32]byte {
 		buf = make([]byte, 0, block+len(msg))
 	}
 	buf = buf[:block]
+	// 0x36 and 0x5c are the inner and outer pads of RFC 2104.
 	for i := range buf {
 		buf[i] = 0x36
 	}

@@ -50,6 +50,7 @@ func (c *keyCache) get(id keyID, secret string) (e *keyEntry, fresh bool) {
 	}
 	c.mu.RUnlock()
 	if e != nil && subtle.ConstantTimeCompare([]byte(e.secret), []byte(secret)) == 1 {
+		// An entry of the old generation counts as fresh, so that put moves it to the young one.
 		return e, !young
 	}
 	return &keyEntry{

@@ -113,6 +113,7 @@ func requestTime(r *Request) (t time.Time, sent string, ok bool) {
 }
 
 func parseDate(s string) (time.Time, bool) {
+	// Fast path for the ISO 8601 basic format, 20130524T000000Z.
 	if len(s) == len(timeFormat) && s[8] == 'T' {
 		return parseBasic(s)
 	}

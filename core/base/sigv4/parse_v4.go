@@ -58,6 +58,7 @@ func (v *Verifier) parseHeaderV4(r *Request, a *Auth, rest string) *Error {
 		return noDate()
 	}
 	a.time, a.timestamp = t, sent
+	// The string to sign uses the ISO 8601 basic format, whichever format was sent.
 	if len(sent) != len(timeFormat) || sent[8] != 'T' {
 		a.timestamp = t.Format(timeFormat)
 	}
@@ -109,6 +110,7 @@ func (v *Verifier) parsePresignedV4(r *Request, a *Auth) *Error {
 	} {
 		value, ok := r.param(p.name)
 		if !ok || value == "" {
+			// For a SigV4a URL, report the unsupported algorithm instead of the missing parameter.
 			if p.to != &algorithm && algorithm == algorithmV4a {
 				return unsupportedV4a()
 			}

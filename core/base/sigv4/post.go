@@ -105,6 +105,7 @@ func (v *Verifier) verifyPostV4(a *Auth, secret string) (Verified, error) {
 	if subtle.ConstantTimeCompare(want[:], []byte(a.signature)) != 1 {
 		return Verified{}, mismatch(a, "", a.policy)
 	}
+	// Cache a newly derived key only after it verifies, so forged requests cannot fill the cache.
 	if fresh {
 		v.keys.put(key)
 	}

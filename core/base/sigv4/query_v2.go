@@ -91,6 +91,7 @@ func (v *Verifier) verifyQueryV2(r *Request, a *Auth, secret string) (Verified, 
 	if v2Matches(a.hash, secret, toSign, a.signature) {
 		return verifiedV2(a), nil
 	}
+	// Also accept a signature over the host name without its port.
 	if v2Matches(a.hash, secret, s.stringToSignQuery(r, hostSansPort), a.signature) {
 		return verifiedV2(a), nil
 	}

@@ -82,6 +82,7 @@ func (v *Verifier) bodyOfV2(r *Request, a *Auth) *Error {
 
 // verifyV2 verifies an S3 Version 2 (HMAC-SHA1) signature, also trying the variants that known clients produce.
 func (v *Verifier) verifyV2(r *Request, a *Auth, secret string) (Verified, error) {
+	// Headers from index sent onward will be those taken from the query.
 	sent := len(r.Headers)
 	if a.Scheme == V2Presigned {
 		r = r.withPromoted()
@@ -106,6 +107,7 @@ func (v *Verifier) verifyV2(r *Request, a *Auth, secret string) (Verified, error
 	if bucketOnly(r) {
 		possible |= bucketSlash
 	}
+	// A variant is a bit set of deviations. Try every subset of possible, starting with none.
 	for va := regular; va <= possible; va++ {
 		if va&^possible == 0 && v2Matches(hmacSHA1, secret, stringToSignV2(r, a, va), a.signature) {
 			return verifiedV2(a), nil

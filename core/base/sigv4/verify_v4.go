@@ -41,10 +41,12 @@ func (v *Verifier) verifyV4(r *Request, a *Auth, secret string) (Verified, error
 	if !s.matches(a, key) {
 		var ok bool
 		if used, ok = s.matchVariant(v.cfg.Protocol, r, a, key); !ok {
+			// matchVariant overwrote s.buf. The error shows the standard canonical request.
 			s.appendCanonical(v.cfg.Protocol, r, a, regular)
 			return Verified{}, mismatch(a, string(s.buf), string(s.appendToSign(nil, a)))
 		}
 	}
+	// Cache a newly derived key only after it verifies, so forged requests cannot fill the cache.
 	if fresh {
 		v.keys.put(key)
 	}
@@ -95,6 +97,7 @@ func (s *scratch) matchVariant(p Protocol, r *Request, a *Auth, key *keyEntry) (
 			break
 		}
 	}
+	// A variant is a bit set of deviations. Try every non-empty subset of possible.
 	for v := regular + 1; v <= possible; v++ {
 		if v&^possible != 0 {
 			continue

@@ -129,6 +129,7 @@ func update(ctx context.Context, store kv.Store, change func(*state)) error {
 // PrepareCopy adjusts a metadata store that was restored from m, so that the restored server does not modify anything
 // that the original server may still use.
 func PrepareCopy(ctx context.Context, store kv.Store, m *backup.Manifest, from Destination) error {
+	// Make the remote storage tiers read-only.
 	if err := cold.Suspend(ctx, store); err != nil {
 		return err
 	}

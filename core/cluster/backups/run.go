@@ -33,6 +33,7 @@ func (s *Service) reconcile(ctx context.Context, _ controller.Singleton) (contro
 		return controller.Result{AgainAfter: min(wait, time.Minute)}, nil // the clock may jump
 	}
 	r := &run{Service: s, schedule: st.Schedule}
+	// Cancel the run if the operator replaces or deletes the schedule. A failed read does not cancel it.
 	failure := controller.While(ctx, func(ctx context.Context) (bool, error) {
 		now, err := load(ctx, s.cfg.Store)
 		return err != nil || r.belongsTo(now), nil
@@ -147,12 +148,14 @@ func (r *run) maintain(ctx context.Context, made time.Time) error {
 	if err != nil {
 		return err
 	}
+	// Only this server's own scheduled backups may be pruned.
 	drop := backupsToPrune(slices.DeleteFunc(all, func(l backup.Listed) bool {
 		return l.Err != nil || !l.Manifest.Scheduled || !recovery.SignedWith(l.Manifest, masterKeys)
 	}), c.Keep, made)
 	if _, err := r.repo.Prune(ctx, func(l backup.Listed) bool { return !drop[l.ID] }); err != nil {
 		return err
 	}
+	// Release the tiered data that only the pruned backups needed.
 	return r.cfg.Objects.Cold.Advance(ctx, c.Destination, OldestEpoch(ctx, r.repo))
 }
 

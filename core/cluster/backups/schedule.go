@@ -59,6 +59,7 @@ func (c *Schedule) due() time.Time {
 	if c.LastSnapshot.IsZero() {
 		return c.Set
 	}
+	// The next period boundary after the last snapshot, with boundaries offset by At.
 	return c.LastSnapshot.Add(-c.At).Truncate(c.Every).Add(c.At + c.Every)
 }
 

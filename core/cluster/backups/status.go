@@ -37,6 +37,7 @@ func (s *Service) Record(ctx context.Context, b Backup) error {
 	if b.ID == "" || b.Destination == "" || b.Time.IsZero() {
 		return errs.New(errs.Invalid, "", "a backup must have an ID, a time and a destination")
 	}
+	// Release the tiered data that the destination's backups no longer need.
 	if err := s.cfg.Objects.Cold.Advance(ctx, b.Destination, b.OldestEpoch); err != nil {
 		return err
 	}

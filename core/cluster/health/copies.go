@@ -19,6 +19,7 @@ type Copies struct {
 func (a *assessment) copies() {
 	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
 		c, node, there := a.Reports[id].Copies, "", ""
+		// Roster is nil on a standalone server.
 		if a.Roster != nil {
 			node, there = " on node "+a.name(id), " on that node"
 		}

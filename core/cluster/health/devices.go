@@ -85,6 +85,7 @@ func (a *assessment) spareWriters(devices map[string]int) int {
 			taking[d.Node] = true
 		}
 	}
+	// A write needs a quorum of devices, on two nodes if the ring and the quorum allow that.
 	nodes, sum := min(2, len(taking), a.Ring.Quorum()), 0
 	counts := slices.Sorted(maps.Values(devices))
 	for i, n := range counts {
@@ -119,6 +120,7 @@ func (a *assessment) writes() int {
 
 // reads returns how many more nodes can fail while every blob stays readable. It also reports missing replicas.
 func (a *assessment) reads() (spare int) {
+	// Without a survey of all nodes, fault tolerance is unknown. Report only otherwise unexplained data loss.
 	if a.Shards == nil {
 		if b := a.Blobs; len(a.Problems) == 0 && b != nil && b.Short > 0 && b.Fewest == 0 {
 			a.add(KindReplicas, "run aureole admin scrub to list the affected objects",
@@ -145,6 +147,7 @@ func (a *assessment) reads() (spare int) {
 		a.add(KindReplicas, "if this persists, check replicas and zones in aureole ring",
 			"%d partitions have all replicas on one node", a.Exposed)
 	}
+	// awaited means that a device is down but not yet marked failed.
 	awaited := slices.ContainsFunc(a.Devices, func(u blobpool.DeviceUsage) bool {
 		return !u.Works && u.Device.AcceptsData()
 	})
@@ -152,11 +155,13 @@ func (a *assessment) reads() (spare int) {
 	if !code.IsZero() {
 		wanted += fmt.Sprintf(" or %d fragments", code.Width())
 	}
+	// A failed device keeps its fragment slot only if no other device can take it.
 	noSpare := slices.ContainsFunc(a.Ring.FragmentDevices(0), func(id blobref.DeviceID) bool {
 		d, _ := a.Ring.Device(id)
 		return d.State == ring.Failed
 	})
 	switch b := a.Blobs; {
+	// The blobs have not been counted since the last change.
 	case b == nil:
 		return 0
 	case b.Short > 0 && noSpare:

@@ -13,6 +13,7 @@ import (
 func (a *assessment) pausedDeletions() {
 	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
 		r, where := a.Reports[id], ""
+		// Roster is nil on a standalone server.
 		if a.Roster != nil {
 			where = " on node " + a.name(id)
 		}
@@ -42,6 +43,7 @@ func (a *assessment) clock(id, where string) {
 		a.add(KindClock, "correct whichever clock is wrong; if this one is right, run aureole admin confirm-clock"+
 			where,
 			"the clock%s %s (%s), so expiration of data and locks is paused", where, c.Untrusted, shows)
+	// A compute-only node reports only its wall time, so compare that with this node's trusted clock.
 	case c.Expected.IsZero() && !c.Wall.IsZero() && own.Untrusted == "" && c.Wall.Sub(own.Wall).Abs() > clock.Tolerance:
 		a.add(KindClock, "set that clock", "the clock%s %v (%s)", where, clock.ErrOutvoted, shows)
 	}

@@ -50,13 +50,16 @@ func (a *assessment) askedForReports() bool { return a.Surveyed && a.Reports != 
 func (a *assessment) unreachable(m membership.NodeInfo) bool {
 	_, reported := a.Reports[m.ID]
 	r := a.replicasOn(m.ID)
+	// The node missed its pings, or is compute-only and was asked for a report.
 	silent := slices.Contains(a.Unreachable, m.ID) || m.ComputeOnly && a.askedForReports() && !a.HostsNotQueried
+	// A health report or any reachable shard replica proves that the node is up.
 	responds := reported || r.states[replicated.ReplicaUnreachable] < len(a.Shards) && len(r.states) > 0
 	return m.ID != a.Self && !responds && silent
 }
 
 // stopped reports whether a shard does not work because too few of its voters respond.
 func (a *assessment) stopped(shard replicated.ShardHealth) bool {
+	// Tolerates is negative for a shard that is not working.
 	if shard.Tolerates() >= 0 {
 		return false
 	}
@@ -79,6 +82,7 @@ func (a *assessment) majority() {
 		a.add(KindMajority, fix, "%d of %d shards have no majority", stopped, len(a.Shards))
 	case a.Unreadable == "" || a.Removed:
 		return
+	// Without a survey of the shards, infer the loss of the majority from pings.
 	case !a.Surveyed && a.Roster != nil &&
 		2*countFunc(a.Roster.StorageNodes(), a.unreachable) >= len(a.Roster.Voters(kv.Control)):
 		a.noMajority = true

@@ -48,6 +48,7 @@ func (v Value) decrypt(key *rsa.PrivateKey) (out [aes.BlockSize]byte) {
 	rand.Read(digits[:])                                              // never fails
 	_ = rsa.DecryptPKCS1v15SessionKey(nil, key, v.bytes(), digits[:]) // any failure leaves the random digits
 	for n, c := range digits {
+		// Branch-free hex decoding: letters have bit 6 set, and their low four bits plus 9 give their value.
 		out[n/2] = out[n/2]<<4 | (c+9*(c>>6))&0xf
 	}
 	return out

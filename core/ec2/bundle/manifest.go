@@ -126,6 +126,7 @@ func Parse(r io.Reader) (*Manifest, error) {
 		return nil, faultf("the manifest lists %d of %d parts", len(m.Parts.List), m.Parts.Count)
 	}
 	slices.SortFunc(m.Parts.List, func(a, b Part) int { return cmp.Compare(a.Index, b.Index) })
+	// Seeding the set rejects "." and ".." as part names.
 	seen := map[string]bool{".": true, "..": true}
 	for n, p := range m.Parts.List {
 		if p.Index != n || utf8.RuneCountInString(p.Name) > 255 || !fileName.MatchString(p.Name) || seen[p.Name] {

@@ -163,9 +163,11 @@ func AsDisk(image io.Reader, size int64) io.Reader {
 	r := bufio.NewReaderSize(image, btrfsMagic+8)
 	head, _ := r.Peek(r.Size()) // errors are sticky, so a later Read reports them
 	has := func(at int, magic string) bool { return bytes.HasPrefix(head[min(at, len(head)):], []byte(magic)) }
+	// Leave the image unchanged if it has an MBR signature, or none of the ext, XFS and Btrfs magic numbers.
 	if has(510, "\x55\xaa") || !has(1080, "\x53\xef") && !has(0, "XFSB") && !has(btrfsMagic, "_BHRfS_M") {
 		return r
 	}
+	// Build an MBR with one partition entry: flags and type, first sector, and sector count.
 	table := make([]byte, start)
 	copy(table[446:], "\x80\xfe\xff\xff\x83\xfe\xff\xff") // active, Linux, addressed by LBA
 	binary.LittleEndian.PutUint32(table[454:], start/sector)

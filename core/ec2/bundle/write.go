@@ -37,6 +37,7 @@ func Write(m Manifest, image io.Reader, key *rsa.PublicKey, put func(name string
 	if err := cmp.Or(err, archive.Close(), z.Close()); err != nil {
 		return err
 	}
+	// PKCS #7 padding.
 	padding := aes.BlockSize - out.buffer.Len()%aes.BlockSize
 	out.buffer.Write(bytes.Repeat([]byte{byte(padding)}, padding))
 	encryptedKey, keyErr := encrypt(key, s.key[:])

@@ -33,6 +33,7 @@ func (s *Store) Read(ctx context.Context, id string, k Key, index int64) ([]byte
 	if errors.Is(err, ErrDamaged) {
 		recorded := s.update(ctx, func(t *tx) {
 			t.require(id, sealed)
+			// Record the damage unless the chunk was repaired meanwhile or is already marked.
 			if t.object(h) == object && t.get(damageRow(h)) != object {
 				t.set(damageRow(h), object)
 			}
@@ -50,6 +51,7 @@ func (s *Store) locate(ctx context.Context, id string, index int64) (h Hash, obj
 	err = s.view(ctx, func(t *tx) {
 		t.require(id, sealed)
 		if h = t.page(t.get(mapRow(id, index/pageBlocks)))[uint64(index)%pageBlocks]; h != (Hash{}) {
+			// A delta of 0 only reads the row.
 			_, object = t.count(chunkRow(h), 0)
 		}
 	})
@@ -89,6 +91,7 @@ type Change struct {
 // empty id means a map of zeros. The sequence ends after an error.
 func (s *Store) Diff(ctx context.Context, first, second string, from int64) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
+		// Maps are sparse. n is the next page that either map has, or MaxInt64 if there is none.
 		for n := from / pageBlocks; n != math.MaxInt64; {
 			var a, b *page
 			at := n

@@ -54,8 +54,10 @@ func (r *Reader) Extent(ctx context.Context, offset, limit int64) (length int64,
 		switch {
 		case err != nil:
 			return 0, false, err
+		// A gap ends the run of data blocks.
 		case index != next && data:
 			return length, true, nil
+		// offset is in a run of zeros, which ends at this block.
 		case index != next:
 			return min(index*Size-offset, limit), false, nil
 		}

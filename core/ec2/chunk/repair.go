@@ -39,6 +39,7 @@ func (s *Store) knownDamage(ctx context.Context) (map[Hash]bool, error) {
 		err := s.update(ctx, func(t *tx) {
 			rows = t.list(rowDamage, from, rowsAtOnce)
 			for _, row := range rows {
+				// A damage row names the corrupt object. It is stale once the chunk has another object, or none.
 				if h := Hash([]byte(row[len(rowDamage):])); t.object(h) == t.get(row) {
 					damaged[h] = true
 				} else {

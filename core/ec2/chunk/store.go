@@ -90,6 +90,7 @@ func (s *Store) Create(ctx context.Context, id, parent string) error {
 	case parent == "":
 		return nil
 	}
+	// Share the parent's pages of block hashes, skipping those that an earlier attempt has set.
 	for from := ""; ; {
 		var rows []string
 		err := s.update(ctx, func(t *tx) {
@@ -133,6 +134,7 @@ func (s *Store) Seal(ctx context.Context, id string) (size int64, err error) {
 // Delete removes a map. It is not an error if there is none. Collect removes the objects.
 func (s *Store) Delete(ctx context.Context, id string) error {
 	for first, gone := true, false; !gone; first = false {
+		// Deletion may use the reserved space, so that it works on a full disk.
 		err := s.update(kv.WithReserve(ctx, kv.ReserveAll), func(t *tx) {
 			state := t.get(rowHead + id)
 			if gone = state == "" || state != deleting && !first; gone {
@@ -145,6 +147,7 @@ func (s *Store) Delete(ctx context.Context, id string) error {
 			}
 			rows := t.list(mapPrefix(id), "", pagesAtOnce)
 			for _, row := range rows {
+				// Replacing a page with zeros deletes it and releases its chunks.
 				t.countChunks(-1, t.replacePage(row, new(page))...)
 			}
 			if gone = len(rows) < pagesAtOnce; gone {
@@ -177,6 +180,7 @@ func (s *Store) Maps(ctx context.Context, after string, limit int) (all []string
 
 // Collect deletes unreferenced objects, including leftovers of interrupted writes to maps that are no longer open.
 func (s *Store) Collect(ctx context.Context) error {
+	// Called for its side effect of deleting stale damage records.
 	if _, err := s.knownDamage(ctx); err != nil {
 		return err
 	}
@@ -186,6 +190,7 @@ func (s *Store) Collect(ctx context.Context) error {
 		err := s.update(kv.WithReserve(ctx, kv.ReserveAll), func(t *tx) {
 			rows, claimed = t.list(rowGarbage, from, rowsAtOnce), map[string]string{}
 			for _, row := range rows {
+				// A garbage row names the map that is uploading the object. Keep the object while that map is open.
 				if t.get(rowHead+t.get(row)) != open {
 					claimed[row] = noMap + rand.Text() // from now on, no write can link the object
 					t.set(row, claimed[row])

@@ -46,6 +46,7 @@ func (s *Store) Inherit(ctx context.Context, id, from string, indexes []int64) e
 					own[at] = source[at]
 				}
 			}
+			// If the whole page is inherited, share it instead of storing a copy.
 			if shared != "" && t.get(row) == "" && *own == *source {
 				t.set(row, shared)
 				t.count(rowPageRefs+shared, 1)

@@ -32,6 +32,7 @@ func (s *Store) Upload(ctx context.Context, id, parent string, k Key, progress f
 		return err
 	}
 	err = s.Import(ctx, id, k, source.Disk, source.List, progress)
+	// Blocks inherited from the parent may be corrupt. Rewrite the known ones from the disk.
 	if err == nil && hasParent {
 		err = s.Repair(ctx, id, k, source.Disk)
 	}

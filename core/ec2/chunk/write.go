@@ -46,6 +46,7 @@ func (s *Store) Write(ctx context.Context, id string, k Key, blocks ...Block) (e
 			hashes[b.Index], content[h] = h, b.Data
 		}
 	}
+	// The zero Hash stands for a block of zeros, which is not stored.
 	delete(content, Hash{})
 	damaged, err := s.verify(ctx, k, content)
 	if err != nil {
@@ -103,8 +104,10 @@ func (t *tx) link(id string, hashes map[int64]Hash, objects, damaged map[Hash]st
 	t.require(id, open)
 	for h, object := range objects {
 		switch {
+		// Garbage collection has claimed the uploaded object.
 		case t.get(rowGarbage+object) != id:
 			t.fail(errReleased)
+		// Swap the new object in for the corrupt one, keeping the reference count.
 		case damaged[h] != "" && t.object(h) == damaged[h]:
 			n, _ := t.count(chunkRow(h), 0)
 			t.set(rowGarbage+damaged[h], noMap)
@@ -114,6 +117,7 @@ func (t *tx) link(id string, hashes map[int64]Hash, objects, damaged map[Hash]st
 			t.set(rowGarbage+object, noMap)
 		default:
 			t.set(rowGarbage+object, "")
+			// replacePage adds the references below.
 			t.set(chunkRow(h), counted(0, object))
 		}
 	}

@@ -147,6 +147,7 @@ func (s *Service) modify(i *records.Instance, c *InstanceChange) error {
 		i.NoRecovery = *c.NoRecovery
 	}
 	if c.CPUCredits != nil {
+		// CPUCredits is empty unless the instance type is burstable.
 		if i.CPUCredits == "" {
 			return errs.New(errs.Invalid, records.CreditsUnsupported,
 				"The instance type %s does not support CPU credits.", i.Type).On(i.ID)

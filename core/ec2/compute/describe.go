@@ -24,6 +24,7 @@ func (s *Service) Each(ctx context.Context, account, after string, f func(*recor
 		defer func() { err = errors.Join(err, tagged.Close()) }()
 		bounds := records.PrefixRange(records.InstancePrefix + account)
 		if after != "" {
+			// Appending a zero byte gives the first key after that row.
 			bounds.Lower = append(records.InstanceRow(account, after), 0)
 		}
 		it := v.Scan(bounds)

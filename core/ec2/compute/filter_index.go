@@ -33,6 +33,7 @@ func (s *Service) Candidates(
 	}
 	err := s.store.View(ctx, func(v kv.View) error {
 		if kind == ids.Instance {
+			// For a small account ok stays false, so the caller scans.
 			if n, err := records.CountInstances(v, account); err != nil || n < largeAccount {
 				return err
 			}

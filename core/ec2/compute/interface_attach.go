@@ -29,6 +29,7 @@ func (s *Service) AttachInterface(
 	defer nets.Release()
 	err = s.changeInterfaces(ctx, account, instance, func(tx *records.Tx, i *records.Instance) error {
 		at := network.Attach{Instance: i.ID, DeviceIndex: deviceIndex}
+		// The new interface gets the primary interface's bandwidth limit.
 		if primary := nets.Interface(i.Interface); primary != nil && primary.Attachment != nil {
 			at.Mbps = primary.Attachment.Mbps
 		}
@@ -40,6 +41,7 @@ func (s *Service) AttachInterface(
 			return err
 		}
 		attachment = nic.Attachment.ID
+		// The instance is running, so ask its host to hot-plug the interface.
 		if at.State != "" {
 			i.InterfaceChanges = append(i.InterfaceChanges,
 				records.InterfaceChange{Interface: eni, Attachment: attachment, MAC: nic.MAC})

@@ -42,6 +42,7 @@ func (s *Service) CreatePlacementGroup(
 			return cmp.Or[error](err, errs.New(errs.Limit, records.GroupLimit,
 				"The maximum number of placement groups (%d) has been reached.", maxGroups))
 		}
+		// Revision 0 requires that the name is still unused at commit.
 		b.IfRevision(records.GroupNameRow(account, g.Name), 0)
 		b.Put(records.GroupNameRow(account, g.Name), []byte(g.ID))
 		b.Put(records.GroupRow(account, g.ID), records.Schema.Encode(&g))

@@ -92,6 +92,7 @@ func (s *Service) changeReservation(
 }
 
 func (c ReservationChange) apply(tx *records.Tx, r *records.CapacityReservation) error {
+	// r.Free lists the host of each unused slot.
 	used, count := r.Count-len(r.Free), *cmp.Or(c.Count, &r.Count)
 	switch {
 	case r.State != records.ReservationActive:
@@ -104,6 +105,7 @@ func (c ReservationChange) apply(tx *records.Tx, r *records.CapacityReservation)
 		return records.InvalidValuef("The match criteria cannot change while instances use the reservation.")
 	}
 	r.Count, r.Targeted, r.End = count, *cmp.Or(c.Targeted, &r.Targeted), *cmp.Or(c.End, &r.End)
+	// Matching instances that are already active take slots first. Only the rest needs new capacity.
 	joined, err := setReservedBy(tx, r.ID, count-used, func(i *records.Instance) bool {
 		return i.Active() && i.ReservedBy == "" && r.Matches(i)
 	})
@@ -119,6 +121,7 @@ func endReservation(tx *records.Tx, r *records.CapacityReservation, state string
 	}
 	r.State, r.Ended = state, tx.Now
 	uses := func(i *records.Instance) bool { return i.ReservedBy == r.ID }
+	// An empty ID removes the instances from the reservation.
 	if _, err := setReservedBy(tx, "", r.Count, uses); err != nil {
 		return err
 	}
@@ -208,6 +211,7 @@ func (s *Service) SettleReservations(ctx context.Context) error {
 		var unmoved error // does not keep the other slots from moving
 		err := s.changeReservation(ctx, account, id, func(tx *records.Tx, r *records.CapacityReservation) error {
 			switch {
+			// Due is when an active reservation expires, or an ended one is deleted. Zero means never.
 			case r.Due().IsZero() || !tx.Clock.Passed(r.Due()):
 				if unmoved = moveSlots(tx, r); errs.ReasonOf(unmoved) == records.NoCapacity {
 					return nil

@@ -102,12 +102,14 @@ func (s *Service) Run(ctx context.Context, who iam.Principal, in *RunInput) (*Re
 		return nil, err
 	}
 	account := who.AccountID
+	// Create the account's default VPC on first use.
 	if err := s.store.Network().Ensure(ctx, account); err != nil {
 		return nil, err
 	}
 	if err := in.check(); err != nil {
 		return nil, err
 	}
+	// Throttle the launch if the hosts have a backlog of pending instances.
 	if err := s.store.AdmitStarts(ctx, account, in.Max); err != nil {
 		return nil, err
 	}
@@ -211,6 +213,7 @@ func (s *Service) run(
 		if err := s.addDisks(ctx, tx, who, &i, img, disks, in.VolumeTags); err != nil {
 			return nil, err
 		}
+		// A new instance has no previous record or revision.
 		if err := tx.PutInstance(nil, 0, &i); err != nil {
 			return nil, err
 		}
@@ -231,6 +234,7 @@ func (s *Service) run(
 }
 
 func (in *RunInput) allowZones(created []*records.Instance) error {
+	// The check applies only if some new interface will use a default subnet.
 	if in.AllowZone == nil || !slices.ContainsFunc(in.Interfaces, func(r InterfaceRequest) bool {
 		return r.Existing == "" && r.Subnet == ""
 	}) {

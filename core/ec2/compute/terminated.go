@@ -20,6 +20,7 @@ const (
 // ForgetTerminated removes the rows of the instances that were terminated longer ago than Config.Visible.
 func (s *Service) ForgetTerminated(ctx context.Context) error {
 	now := s.store.Time()
+	// Expiration is paused during clock skew.
 	if now.Untrusted != nil {
 		return nil
 	}
@@ -28,6 +29,7 @@ func (s *Service) ForgetTerminated(ctx context.Context) error {
 		var gone [][]byte
 		err := s.store.Update(ctx, "compute.ForgetTerminated", func(v kv.View, b *kv.Batch) error {
 			n, gone = 0, nil
+			// These rows are ordered by termination time.
 			until := keys.AppendUint64([]byte(records.TerminatedPrefix),
 				uint64(records.Millis(now.Earliest.Add(-s.cfg.Visible))))
 			it := v.Scan(kv.ScanOptions{Lower: []byte(records.TerminatedPrefix), Upper: until})

@@ -31,9 +31,11 @@ func (s *Service) AttachVolume(
 			disk = records.Disk{Device: device, Volume: id, SizeGiB: d.SizeGiB, Type: d.Type,
 				Attached: records.Millis(tx.Now), State: records.Attaching}
 			if i.State == records.Running {
+				// Record the boot during which the volume was hot-plugged, for the maxHotPlugged limit.
 				disk.Plugged = i.Boot
 			}
 			at := len(i.Disks)
+			// The root volume is always first in Disks.
 			if shortName(device) == shortName(i.RootName) {
 				at, disk.Device = 0, i.RootName
 			}

@@ -93,12 +93,14 @@ func MergeDisks(rootName string, have []records.Mapping, requested []DiskRequest
 				"The request must contain the parameter BlockDeviceMapping.DeviceName")
 		case !root && !deviceName.MatchString(r.Device):
 			return nil, records.InvalidMappingf("Invalid device name %s", r.Device)
+		// The second case is another spelling of the root device's name.
 		case seen[name], !root && at == 0:
 			return nil, records.InvalidMappingf("The device '%s' is used in more than one block-device mapping", name)
 		case r.NoDevice && root:
 			return nil, records.InvalidMappingf("The root device '%s' cannot be omitted", r.Device)
 		case !r.NoDevice && r.Virtual != "" && (root || !ephemeral.MatchString(r.Virtual)):
 			return nil, records.InvalidMappingf("Invalid virtual name '%s' for the device %s", r.Virtual, r.Device)
+		// A new device is added. An existing one is replaced, or merged field by field if both are EBS volumes.
 		case at < 0:
 			all = append(all, *r)
 		case r.NoDevice || r.Virtual != "" || all[at].Virtual != "":

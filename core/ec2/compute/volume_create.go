@@ -164,6 +164,7 @@ func (s *Service) addDisks(
 			return errNotEncrypted()
 		}
 		d.Host, d.Zone, d.Instance = i.Host, i.Zone, i.ID
+		// The image's unencrypted snapshots serve as copy-on-write backing files instead of being copied.
 		d.Overlay = d.From.Snapshot != "" && !d.From.Key.Encrypted() && img.HasSnapshot(r.Snapshot)
 		err = useFastRestore(tx, d)
 		if err == nil {
@@ -217,6 +218,7 @@ func (s *Service) ModifyVolume(
 				return records.InvalidValuef("A root volume cannot be of the type %s.", r.Type)
 			}
 		}
+		// Modification records the original values.
 		d.Modification = records.Modification{Number: d.Modification.Number + 1, Started: records.Millis(tx.Now),
 			SizeGiB: d.SizeGiB, Type: d.Type, IOPS: d.IOPS, Throughput: d.Throughput}
 		d.SizeGiB, d.Type = *to.SizeGiB, to.Type
@@ -242,6 +244,7 @@ func useFastRestore(tx *records.Tx, d *records.Volume) error {
 	}
 	all, err := tx.FastRestores(d.From.Snapshot)
 	for _, f := range all {
+		// Enabled is 0 until the host's copy is ready.
 		if f.Zone == d.Zone && f.Host == d.Host && f.Enabled != 0 {
 			d.Overlay, d.FastRestored = true, true
 		}

@@ -22,8 +22,10 @@ func Block(blocks []netip.Prefix, a netip.Addr) netip.Prefix {
 // route, a packet is delivered only if its destination is in the network's blocks.
 func Route(table netfw.RouteTable, blocks []netip.Prefix, dst netip.Addr) int {
 	local := Block(blocks, dst)
+	// A route must be more specific than the implicit local route. Bits is -1 if dst is outside the VPC.
 	best, bits := -1, local.Bits()
 	for k, r := range table {
+		// Traffic within the VPC can be redirected to an interface or dropped, but never routed out.
 		leaves := r.Target.Kind != netfw.NextHop && r.Target.Kind != netfw.Blackhole
 		if r.Destination.Bits() > bits && r.Destination.Contains(dst) && !(leaves && local.IsValid()) {
 			best, bits = k, r.Destination.Bits()

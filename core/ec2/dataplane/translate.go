@@ -100,6 +100,7 @@ func (p *Plan) addInterfaces(nets *network.Service, old *Plan) {
 	for k, e := range p.Desired.Interfaces {
 		if i, ok := known[e]; ok {
 			n.Interfaces[k] = *i
+			// addRemote sets Standby again if the interface is still migrating.
 			n.Interfaces[k].Standby = false
 		} else {
 			n.Interfaces[k] = translateInterface(nets, e, p.Desired.VPC)
@@ -117,6 +118,7 @@ func (p *Plan) addRemote(nets *network.Service, old *Plan) {
 	p.Desired.Remote, p.remote, n.Remote = nil, old.remote, old.Network.Remote
 	if !old.hasRemote(all) {
 		p.remote, n.Remote = make([]network.InterfaceVersion, len(all)), make([]netfw.Remote, len(all))
+		// Both lists are sorted by key. Walk them together to reuse unchanged translations.
 		for k, at := 0, 0; k < len(all); k++ {
 			p.remote[k] = all[k].Version()
 			for at < len(old.remote) && old.remote[at].Key < p.remote[k].Key {
@@ -161,6 +163,7 @@ func (p *Plan) addPeerings(nets *network.Service, old *Plan) {
 			continue
 		}
 		var named *network.VPC // nil omits the public names
+		// Use the DNS resolution option of the peer's side, which may be the requester or the accepter.
 		if d.Peer.ID == d.Peering.VPC && d.Peering.ResolveDNS || d.Peer.ID != d.Peering.VPC &&
 			d.Peering.PeerResolveDNS {
 			named = d.Peer
@@ -307,6 +310,7 @@ func translateRules(rules []network.Rule) (ingress, egress []netfw.Rule) {
 func translateRoutes(routes []network.DesiredRoute) netfw.RouteTable {
 	table := make(netfw.RouteTable, len(routes))
 	for k, r := range routes {
+		// Other kinds keep the zero Kind, which is a blackhole.
 		target := netfw.Target{ID: r.Target}
 		switch r.Kind {
 		case network.TargetInternetGateway:
@@ -382,10 +386,12 @@ func translateInterface(nets *network.Service, e *network.Interface, v *network.
 
 func translateAddresses(nets *network.Service, e *network.Interface, v *network.VPC) (all []netfw.Address) {
 	for k, a := range e.AppendKeys(nil) {
+		// An IPv6 address is its own public address.
 		out := netfw.Address{IP: a, Public: a}
 		if a.Is4() {
 			out = netfw.Address{IP: a, Name: nets.PrivateName(a)}
 		}
+		// AppendKeys lists e.Addresses first.
 		if k < len(e.Addresses) {
 			out.Public = e.Addresses[k].Public
 			// Skip a name that is just the address.

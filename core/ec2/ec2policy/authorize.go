@@ -154,6 +154,7 @@ func (a *Authorizer) Authorize(ctx context.Context, c Caller, action string, res
 	for _, r := range resources {
 		arn, keys := a.policyARN(c.AccountID, r.Type, r.ID), a.keysOf(c, r.Keys, r.RequestTags)
 		err := a.decide(ctx, c, action, arn, keys)
+		// An implicit deny is ignored for a DenyOnly resource. Any other error fails the check.
 		if d := iam.DenialOf(err); err != nil && (d == nil || d.Explicit || !r.DenyOnly) {
 			return err
 		}

@@ -34,6 +34,7 @@ func (a *Authorizer) AuthorizeCopy(ctx context.Context, account string, claim *s
 	if err = a.Authorize(ctx, c, action, source...); errs.KindOf(err) == errs.Denied {
 		err = denied
 	}
+	// A copy makes many calls. Only the first is recorded in the audit log.
 	if claim.First {
 		iam.BeginServiceCall(ctx, &c.Principal, "ec2:"+action).End(
 			map[string]any{"Source" + action[len("Copy"):] + "Id": source[0].ID}, nil, err)

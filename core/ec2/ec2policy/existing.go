@@ -262,6 +262,7 @@ func (a *Authorizer) describeNetworkResource(account string, r *Resource) error 
 		}
 	case "route-table", "network-acl", "internet-gateway", "dhcp-options":
 		if r.ID != Any {
+			// For example, route-table has the key ec2:routetableid.
 			k.Set(strings.ReplaceAll(r.Type, "-", "")+"id", r.ID)
 			a.AddVPC(k, account, vpcOfTable(nets, r.ID))
 		}

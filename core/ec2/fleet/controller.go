@@ -77,7 +77,9 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 	var doubtful, suspended bool
 	reserved := kv.WithReserve(ctx, kv.ReserveHalf) // review must be able to terminate instances on a full disk
 	err := s.change(reserved, account, []string{id}, func(tx *records.Tx, read *Fleet) error {
+		// The present counts as not yet passed when the clock is untrusted.
 		f, doubtful = read, !tx.Clock.Passed(tx.Now)
+		// End is empty while the fleet is active. Its work can be suspended during compromise recovery.
 		suspended = f.End == "" && controller.Suspended(ctx, account, f.workName())
 		if suspended {
 			return nil
@@ -92,6 +94,7 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 	if suspended {
 		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
 	}
+	// The argument of Missing selects the market: false for On-Demand, true for Spot.
 	if f.mayAct() && (f.Missing(false) > 0 || f.Missing(true) > 0) {
 		return controller.Result{}, s.grow(ctx, f)
 	}
@@ -162,6 +165,7 @@ func (f *Fleet) terminationReason() func(*Member) string {
 		switch {
 		case m.Unhealthy:
 			return "The instance is unhealthy."
+		// Terminate a member only if its market stays at or above the target without it.
 		case hasExcess && -f.Missing(m.isSpot()) >= m.Weight:
 			return "The fleet is above its target capacity."
 		}

@@ -119,6 +119,7 @@ func (f *Fleet) Fulfilled(spot bool) (capacity float64) {
 func (f *Fleet) Missing(spot bool) float64 {
 	missing := float64(f.Target(spot).Capacity)
 	for _, m := range slices.Concat(f.Members, f.Former) {
+		// A fleet that does not replace instances also counts those that have ended.
 		if m.isSpot() == spot && (!m.Leaving || !f.Maintain) {
 			missing -= m.Weight
 		}

@@ -52,6 +52,7 @@ func (s *Service) tryChoices(ctx context.Context, f *Fleet) (failure error) {
 		return err
 	}
 	plan := f.Plan
+	// A fleet stored by an older release may still name its templates, so pin them to IDs first.
 	plan.Templates = f.templates()
 	if err := s.pin(ctx, f.Account, &plan, f); err != nil {
 		return err
@@ -98,6 +99,7 @@ func (s *Service) request(f *Fleet, caller ec2policy.Caller, c launch.Choice, sp
 		r.SystemTags = []tags.Tag{{Key: "aws:ec2:fleet-id", Value: f.ID}}
 	case kind == ids.SpotFleet:
 		r.SystemTags = []tags.Tag{{Key: "aws:ec2spot:fleet-request-id", Value: f.ID}}
+	// The remaining kind is a Spot request.
 	case f.Maintain:
 		r.Market["SpotOptions.SpotInstanceType"] = "persistent"
 	}

@@ -116,6 +116,7 @@ func (s *Service) Modify(
 	ctx context.Context, caller ec2policy.Caller, id string, change func(Spec) (Spec, error),
 ) error {
 	return s.change(ctx, caller.AccountID, []string{id}, func(_ *records.Tx, f *Fleet) error {
+		// End is empty while the fleet is active.
 		if f.End != "" || !f.Maintain {
 			return errs.New(errs.Conflict, "FleetNotInModifiableState",
 				"Only an active fleet of the type maintain can be modified.").On(id)
@@ -127,6 +128,7 @@ func (s *Service) Modify(
 		if err != nil {
 			return err
 		}
+		// A new configuration also clears the last failure and its backoff.
 		f.configuration, f.Problem, f.NotBefore = configure(caller, spec), nil, time.Time{}
 		f.log(Event{Type: FleetChange, SubType: modified})
 		return s.check(ctx, caller, &spec)

@@ -15,6 +15,8 @@ func (s *Service) pin(ctx context.Context, account string, plan *launch.Plan, be
 	plan.Templates = slices.Clone(plan.Templates)
 	for n := range plan.Templates {
 		t := &plan.Templates[n]
+		// checked is when the fleet last validated this name, or zero for a new name. Pin rejects a template created
+		// later.
 		var checked time.Time
 		if before != nil {
 			known := before.templates()

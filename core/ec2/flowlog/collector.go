@@ -116,6 +116,7 @@ func (c *Collector) Watch(p *dataplane.Plan) {
 	} else if w == nil {
 		w = &watched{next: newSample()}
 		c.mu.vpcs[n.ID] = w
+		// The first watched VPC wakes the controller.
 		if len(c.mu.vpcs) == 1 {
 			c.rounds.Add(controller.Singleton{})
 		}
@@ -214,6 +215,7 @@ func (c *Collector) reconcile(ctx context.Context, _ controller.Singleton) (cont
 	if c.mu.idle = len(c.mu.vpcs)+len(c.mu.drained)+len(c.spool.streams) == 0; c.mu.idle {
 		return controller.Result{}, err
 	}
+	// An AgainAfter of 0 would mean no further round.
 	return controller.Result{AgainAfter: max(tick-time.Since(began), 1)}, err
 }
 
@@ -224,6 +226,7 @@ func (c *Collector) round(ctx context.Context, last bool) error {
 	active := map[string]bool{}
 	c.mu.Lock()
 	for id, w := range c.mu.vpcs {
+		// The sample includes a flow log that has since been removed.
 		ended := len(w.next.logs) > len(w.logs)
 		if last || ended || w.busy || time.Since(w.next.start) > period-tick {
 			due = append(due, id)

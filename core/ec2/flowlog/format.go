@@ -118,6 +118,7 @@ type Format struct {
 // unknown or repeated.
 func ParseFormat(text string) (f Format, _ error) {
 	known, version := fields(), 2
+	// The closure sees the final value of version, the highest among the format's fields.
 	known["version"] = field{value: func(*Record) string { return decimal(version) }}
 	var names []string
 	for _, word := range strings.Fields(text) {

@@ -51,6 +51,7 @@ func (s *Service) Create(
 	if err := s.check(who.AccountID, &spec.FlowLogSettings); err != nil {
 		return nil, err
 	}
+	// Validate with a dry run before touching the bucket policy. A successful dry run returns an IsDryRun error.
 	made, err := s.Network.CreateFlowLogs(controlstore.WithDryRun(ctx), who.AccountID, spec)
 	if dryRun || !controlstore.IsDryRun(err) { // nil for a repeated client token
 		return made, err
@@ -58,6 +59,7 @@ func (s *Service) Create(
 	if spec.Group != "" { // as in AWS, the role is not checked until delivery
 		return s.Network.CreateFlowLogs(ctx, who.AccountID, spec)
 	}
+	// A placeholder flow log, used only to derive the keys for the access check.
 	l := &network.FlowLog{ID: "fl-0", Account: who.AccountID, Settings: spec.FlowLogSettings}
 	bucket, _ := location(l)
 	switch err := s.ensureBucketAccess(ctx, who, l); {
@@ -83,6 +85,7 @@ func (s *Service) check(account string, c *network.FlowLogSettings) error {
 		return invalid("Invalid LogFormat: %v.", err)
 	case c.Interval != 60 && c.Interval != 600:
 		return invalid("Invalid Flow Log Max Aggregation Interval: MaxAggregationInterval must be 60 or 600.")
+	// A role means that the destination is a CloudWatch Logs group.
 	case c.Role != "":
 		return s.resolveGroup(account, c)
 	case !isBucket || path == "" || path[0] == '/' || strings.ContainsAny(path, "*?$") ||
@@ -177,6 +180,7 @@ func (s *Service) Deliver(ctx context.Context, f *File) (stored bool, _ error) {
 	if f.Balancer != "" {
 		return s.deliverAccessLog(ctx, f)
 	}
+	// Refuse a file that names another account's flow log. The files of a deleted flow log are still delivered.
 	if l, err := s.Network.AnyFlowLog(f.FlowLog); err != nil || l != nil && l.Account != f.Account {
 		return false, err
 	}

@@ -112,6 +112,7 @@ func (p *spool) writeInterface(
 	r.Status = ""
 	withPath := strings.Contains(s.format.Header, "traffic-path")
 	for _, r.Flow = range counts.Flows {
+		// Log the flow unless the filter asks only for the opposite action. ALL matches both.
 		if s.log.Settings.Traffic != either(r.Flow.Rejected, "ACCEPT", "REJECT") {
 			if withPath && !p.isFull(s) { // the lookup reads the whole route table
 				r.TrafficPath = trafficPath(&from.network, &subnet, &r.Flow)

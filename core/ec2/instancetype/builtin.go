@@ -26,6 +26,7 @@ func parseTable(table string) (types []Type, err error) {
 		switch {
 		case len(f) == 0 || line[0] == '#':
 			continue
+		// An unindented line names an architecture and its families. The indented lines below it are their sizes.
 		case line[0] != ' ':
 			architectures, families = f[:1:1], f[1:]
 			continue

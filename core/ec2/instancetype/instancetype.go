@@ -11,11 +11,12 @@ import (
 
 // Type is an instance type.
 type Type struct {
-	Name               string   `json:"name"`
-	VCPUs              int      `json:"vcpus"`
-	MemoryMiB          int      `json:"memory_mib"`
-	ThreadsPerCore     int      `json:"threads_per_core,omitempty"` // 0 means 2, or 1 if the type has one vCPU
-	Architectures      []string `json:"architectures,omitempty"`    // empty means x86_64
+	Name      string `json:"name"`
+	VCPUs     int    `json:"vcpus"`
+	MemoryMiB int    `json:"memory_mib"`
+	// 0 means 2, or 1 if the type has an odd number of vCPUs.
+	ThreadsPerCore     int      `json:"threads_per_core,omitempty"`
+	Architectures      []string `json:"architectures,omitempty"` // empty means x86_64
 	Burstable          bool     `json:"burstable,omitempty"`
 	PreviousGeneration bool     `json:"previous_generation,omitempty"`
 	FreeTier           bool     `json:"free_tier,omitempty"`

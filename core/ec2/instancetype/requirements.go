@@ -32,6 +32,7 @@ type Requirements struct {
 
 // Matching returns the types of an architecture that meet some requirements, the smallest first.
 func (c *Catalogue) Matching(r *Requirements, architecture string) (found []Type) {
+	// No type has bare metal, local storage or accelerators.
 	if r.BareMetal == "required" || r.LocalStorage == "required" || !r.TotalLocalStorageGB.has(0) ||
 		!r.AcceleratorCount.has(0) || !r.AcceleratorTotalMemoryMiB.has(0) ||
 		len(r.AcceleratorTypes)+len(r.AcceleratorManufacturers)+len(r.AcceleratorNames) > 0 {
@@ -70,6 +71,7 @@ func (r *Requirements) allowsKind(t *Type) bool {
 			return matches
 		})
 	}
+	// Burstable types are excluded unless they are "included" or "required".
 	return (r.BurstablePerformance == "included" || t.Burstable == (r.BurstablePerformance == "required")) &&
 		among(r.CPUManufacturers, manufacturer) && among(r.InstanceGenerations, generation) &&
 		among(r.AllowedInstanceTypes, t.Name) &&

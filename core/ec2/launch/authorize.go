@@ -40,6 +40,7 @@ func (s *Service) Authorize(ctx context.Context, caller ec2policy.Caller, l *Lau
 	if err := s.cfg.Policy.Authorize(ctx, caller, action, resources...); err != nil {
 		return err
 	}
+	// For a fleet or Spot request, an explicit Deny of that action on these resources also blocks the launch.
 	for _, r := range resources {
 		if !slices.Contains(fleetResourceTypes(caller.Action), r.Type) {
 			continue
@@ -101,6 +102,7 @@ func (s *Service) Resources(ctx context.Context, account string, l *Launch) ([]e
 	if err := s.cfg.Policy.Describe(ctx, account, all); err != nil {
 		return nil, err
 	}
+	// A resource counts as the template's if it is new, or if its ID appears in the template outside the tags.
 	requestTags, fromTemplate := l.tags.ByType(), map[string]bool{ec2policy.Any: true}
 	for name, value := range l.fromTemplate {
 		fromTemplate[value] = fromTemplate[value] || !strings.HasPrefix(name, "TagSpecification")
@@ -243,6 +245,7 @@ func (s *Service) usedResources(
 	}
 	in := &l.Input
 	add("image", in.Image)
+	// This only moves the key pair earlier in the order; add ignores the duplicate below.
 	if l.listsInterfaces {
 		add("key-pair", in.Key)
 	}

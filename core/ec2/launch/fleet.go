@@ -65,6 +65,7 @@ func (s *Service) fill(ctx context.Context, r FleetRequest, fleet *Fleet, choice
 	wanted, minimum := float64(target.Capacity), float64(min(target.Capacity, target.Minimum))
 	left, inPool := slices.Clone(choices), map[int]float64{}
 	if spot {
+		// Keep the idempotency tokens of Spot and On-Demand launches distinct.
 		r.Token.Action += "Spot"
 	}
 	for launches := 0; wanted > 0 && len(left) > 0 && (launches == 0 || !target.SingleLaunch); {

@@ -88,6 +88,7 @@ func (s *Service) Run(ctx context.Context, r Request) (Result, error) {
 	call := iam.BeginServiceCall(ctx, &r.Caller.Principal, "ec2:RunInstances")
 	l, invalid := s.Resolve(ctx, r)
 	result, err := s.run(ctx, r, l, invalid)
+	// call is nil unless the launch is to be audited as a service's own call.
 	if call != nil {
 		call.End(l.auditFields(), result.auditFields(), err)
 	}
@@ -139,6 +140,7 @@ func (s *Service) run(ctx context.Context, r Request, l *Launch, invalid error) 
 			return Result{}, err
 		}
 	}
+	// If compute chooses the zone, authorize the launch again with that zone's default subnet.
 	in.AllowZone = func(zone string) error {
 		placed := *l
 		placed.Input.Zone = zone
@@ -231,6 +233,7 @@ func (s *Service) applyTemplate(ctx context.Context, account string, l *Launch) 
 	base := Parameters{}
 	maps.Copy(base, version.Parameters)
 	base.Put("RamdiskId", base.Take("RamDiskId")) // the only name that templates spell differently from RunInstances
+	// Find the template's primary interface. A missing DeviceIndex means 0.
 	for number, eni := range base.members()["NetworkInterface"].members() {
 		if cmp.Or(eni["DeviceIndex"], "0") != "0" {
 			continue

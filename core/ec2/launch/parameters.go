@@ -99,6 +99,7 @@ func mergeItems(items, over []Parameters, key string, keys map[string]string) Pa
 	for _, item := range over {
 		if i, ok := index[item[key]]; ok {
 			items[i] = merge(items[i], item, keys)
+			// Merge only once, so that a duplicate in over remains a separate item.
 			delete(index, item[key])
 		} else {
 			items = append(items, item)

@@ -202,6 +202,7 @@ func (s *Service) withOverrides(c Choice, p Parameters) (_ Choice, err error) {
 func (t Target) Next(choices []Choice, inPool map[int]float64, wanted float64) (_ Choice, count int) {
 	slices.SortFunc(choices, func(a, b Choice) int {
 		if !t.SmallestFirst {
+			// Ignore the price. a and b are copies.
 			a.price = b.price
 		}
 		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(a.price, b.price), a.Pool-b.Pool)
@@ -211,12 +212,14 @@ func (t Target) Next(choices []Choice, inPool map[int]float64, wanted float64) (
 		if !t.SingleLaunch {
 			count = min(count, choices[n].reserved)
 		}
+		// A choice is preferred for its reservations only once.
 		choices[n].reserved = 0
 		return choices[n], count
 	}
 	if t.SingleLaunch || t.Pools < 1 {
 		t.Pools = 1
 	}
+	// Top up the emptiest of the preferred choices to an even share of their total.
 	pools, total := choices[:min(t.Pools, len(choices))], wanted
 	for _, c := range pools {
 		total += inPool[c.Pool]

@@ -49,6 +49,7 @@ func (r *reader) fail(err error) {
 	switch {
 	case *r.err == nil, next != "" && have == "":
 		*r.err = err
+	// next is empty for other kinds of error, which are therefore dropped here.
 	case !strings.Contains(have, next) && len(have) < maxRefusal:
 		*r.err = unsupported("%s %s", have, next)
 	}

@@ -45,6 +45,7 @@ func (s *Service) Check(ctx context.Context, r Request) error {
 	ctx = iam.WithService(ctx, "", nil) // keep the dry run out of the audit log
 	_, err := s.Run(controlstore.WithDryRun(ctx), r)
 	reason := errs.ReasonOf(err)
+	// IsDryRun means success. Unlike other limits, AttachmentLimit is inherent in the request and so permanent.
 	if controlstore.IsDryRun(err) || errs.KindOf(err) == errs.Limit && reason != records.AttachmentLimit ||
 		reason == records.NoCapacity || reason == records.NoVolumeCapacity || reason == records.NoReservedCapacity {
 		return nil

@@ -226,6 +226,7 @@ func (a *Account) InterfaceIDs(x InterfaceIndex, of string) (all []string) {
 	st := a.rlock()
 	defer a.runlock()
 	by := [...]memberLists{InGroup: st.nics.inGroup, InSubnet: st.nics.inSubnet, InVPC: st.nics.inVPC}[x]
+	// All interfaces in the list have the same owner, so one mismatch means that the resource is another account's.
 	for _, k := range by.of(of).slots {
 		if st.nics.shared(k).Account != a.id {
 			return nil

@@ -54,6 +54,7 @@ func accountsOfRow(tag byte, id string, data []byte) [2]string {
 			return p.accounts()
 		}
 	}
+	// "a" is the MessagePack key of a record's account.
 	return [2]string{controlstore.Field("a")(nil, data)}
 }
 
@@ -196,6 +197,7 @@ func (c *accountCache) merge(account string, rows []storedRow, missed []kv.Event
 	}
 	for _, row := range rows {
 		tag, id := row.name[0], row.name[1:]
+		// Weight 0 means that the commit stream has not already supplied the record.
 		if weight, _ := c.weigh(tag, id); weight == 0 && !deleted[RowPrefix+row.name] {
 			if err := c.put(tag, id, row.Data, row.Revision); err != nil {
 				return 0, err
@@ -230,6 +232,7 @@ func (s *Service) rlockLoaded(needed owners) error {
 		if err != nil {
 			return controlstore.Failed("network.LoadAccount", err)
 		}
+		// Keep the account pinned until return, so that loading the next one cannot evict it.
 		defer a.Unpin()
 	}
 	return nil
@@ -263,6 +266,7 @@ func readAccount(ctx context.Context, s *Service, account string) ([]storedRow, 
 		prefix := rowKey(tagPrivate, name[1:]+"/")
 		it := v.Scan(kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)})
 		for ok := it.First(); ok; ok = it.Next() {
+			// "i" is the MessagePack key of the ID of the interface that holds the address.
 			holders = append(holders, rowName(tagInterface, controlstore.Field("i")(nil, it.Value())))
 		}
 		if err := it.Close(); err != nil {

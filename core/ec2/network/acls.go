@@ -26,6 +26,7 @@ func (s *Service) CreateACL(
 			return "", err
 		}
 		a := &ACL{ID: ids.New(ids.NetworkACL), Account: account, VPC: vpc, Created: tx.now}
+		// use adjusts a reference count, which keeps the VPC from being deleted.
 		tx.use(vpc, 1)
 		create(tx, st.acls, a.ID, a)
 		tx.tag(a.ID, tagged)
@@ -55,6 +56,7 @@ func (s *Service) DeleteACL(ctx context.Context, account, id string) error {
 		if st.withACL.count(id) > 0 {
 			return dependency(id, "networkAcl")
 		}
+		// Repeat the check at commit time, in case of a concurrent association.
 		tx.requireUnused(id)
 		drop(tx, st.acls, id)
 		tx.use(a.VPC, -1)
@@ -88,6 +90,7 @@ func (s *Service) editACL(
 		}
 		for _, ipv6 := range []bool{false, true} {
 			counts := func(e ACLEntry) bool { return e.Egress == egress && e.CIDR.Addr().Is6() == ipv6 }
+			// The limit is per direction and address family. An ACL already above it may change, but not grow.
 			if countFunc(entries, counts) > max(s.limit.EntriesPerACL, countFunc(a.Entries, counts)) {
 				return exceeded(LimitACLEntries, "The maximum number of network ACL entries has been reached.").On(id)
 			}

@@ -15,6 +15,7 @@ func authority() []tables.AuthorityRows {
 		return tables.GrantsAccess(p.Ended.IsZero() && !p.Misaddressed && p.Account != p.PeerAccount,
 			"ec2:vpc-peering-connection/"+id, "connects VPCs of the accounts "+p.Account+" and "+p.PeerAccount)
 	})
+	// List each peering for the accepter too. "pa" is the MessagePack key of PeerAccount.
 	accepted := peerings
 	accepted.Owner = controlstore.Field("pa")
 	return []tables.AuthorityRows{

@@ -48,10 +48,12 @@ func (st *state) markChanged(key []byte, version uint64) {
 		return
 	}
 	switch tag {
+	// These rows do not affect any host's desired state.
 	case tagCounter, tagPrivate, tagName, tagRule, tagDefaults, tagIPv6Block, tagListVersion, tagReservation:
 	case tagElasticIP: // an association changes the interface too
 	case tagVPC:
 		mark(id)
+		// If the VXLAN network identifier (VNI) collides with another VPC's or a peering's, those are affected too.
 		if st.withVNI.count(vniDigits(id))+st.peeringVNIs.count(vniDigits(id)) > 1 {
 			st.allChanged = version
 		}

@@ -50,6 +50,7 @@ func (s *Service) DesiredSince(
 		return d, nil
 	}
 	err := s.editClaims(ctx, "network.ClaimAddresses", unclaimed, func(h *holderRecord) {
+		// An empty ID means that the address has been released.
 		if h.ID != "" && !slices.Contains(h.Hosts, host) {
 			h.Hosts = append(h.Hosts, host)
 		}
@@ -78,6 +79,7 @@ func (s *Service) desiredFor(
 			changed = append(changed, vpc)
 		} else {
 			unchanged = append(unchanged, vpc)
+			// Keep a peered VPC's interfaces, which a changed peer needs.
 			if st.inVPC.peerings.count(vpc) == 0 {
 				delete(byVPC, vpc)
 			}
@@ -217,6 +219,7 @@ func (tx *Tx) takePublic(account, holder string, blocks []netip.Prefix) (netip.A
 			tx.s.Excluded.has(a)
 	}
 	for _, p := range tx.s.conf.PublicPool {
+		// Skip the first and last address of the range.
 		if a, ok := tx.s.public.pick(p, 1, 1, unavailable); ok {
 			create(tx, st.public, a.String(), &holderRecord{ID: holder})
 			return a, nil

@@ -54,6 +54,7 @@ func (tx *Tx) suspendFrontends(on bool) {
 	for _, id := range tx.state().frontendsOf(tx.account) {
 		if t.get(id).Suspended != on && len(tx.rows) < recordsPerCommit {
 			f := read(tx, t, id)
+			// Unassign every node from its host.
 			f = f.withHosts(make([]string, len(f.Interfaces)))
 			f.Suspended = on
 			update(tx, t, id, f)

@@ -64,11 +64,13 @@ func (tx *Tx) createDefaultVPCRows(id string) error {
 		return err
 	}
 	for i, z := range tx.s.conf.Zones {
+		// The i-th /20, which has 1<<12 addresses.
 		cidr := netip.PrefixFrom(nth(defaultCIDR(), i<<12), 20)
 		tx.createSubnetRows(vpc, z.Name, cidr, true)
 	}
 	gw := tx.createGatewayRows()
 	gw.VPC = vpc.ID
+	// use adjusts a reference count, which keeps the VPC from being deleted.
 	tx.use(vpc.ID, 1)
 	table := *peek(tx, st.tables, vpc.MainTable)
 	table.Routes = []Route{{Destination: anywhere4(), Gateway: gw.ID}}
@@ -88,6 +90,7 @@ func anywhere4() netip.Prefix { return netip.PrefixFrom(netip.IPv4Unspecified(),
 // default DHCP options.
 func (tx *Tx) createVPCRows(id string, spec VPCSpec, isDefault bool) (*VPC, error) {
 	st := tx.state()
+	// The default VPC counts toward the quota, but is never refused by it.
 	if isDefault {
 		tx.count(quotaOf(tx.account, quotaVPCs), 1)
 	} else if err := tx.quota(tx.account, quotaVPCs, st.vpcs.byAccount.count(tx.account), tx.s.limit.VPCs, LimitVPCs,

@@ -224,9 +224,11 @@ func (st *state) desiredPeerings(vpc string, local map[string][]slot) (all []Des
 func (st *state) resolveRoute(vpc string, r *Route) DesiredRoute {
 	out := DesiredRoute{Destination: r.Destination, Target: r.Target(), Interface: r.Interface,
 		PrefixList: r.PrefixList}
-	if g := st.nats.get(r.NATGateway); g != nil && !r.Destination.Addr().Is6() { // gateways have no NAT64
+	// Route to its interface; there is no NAT64.
+	if g := st.nats.get(r.NATGateway); g != nil && !r.Destination.Addr().Is6() {
 		out.Interface = g.Interface
 	}
+	// If no live target matches, Kind stays TargetBlackhole.
 	if g := st.gateways.get(r.Gateway); g != nil && g.VPC == vpc {
 		out.Kind = TargetInternetGateway
 	} else if g := st.egressOnly.get(r.EgressOnlyGateway); g != nil && g.VPC == vpc {

@@ -128,6 +128,7 @@ func (s *Service) DeleteDHCPOptions(ctx context.Context, account, id string) err
 		if st.withDHCP.count(id) > 0 {
 			return dependency(id, "dhcpOptions")
 		}
+		// Repeat the check at commit time, against the reference count that tx.use maintains.
 		tx.requireUnused(id)
 		drop(tx, st.dhcps, id)
 		if !o.Default {

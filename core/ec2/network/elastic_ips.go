@@ -96,6 +96,7 @@ func (s *Service) AssociateAddress(ctx context.Context, account string, spec Ass
 		if err != nil {
 			return err
 		}
+		// Addresses[0] is the primary address.
 		i := 0
 		if spec.Private.IsValid() {
 			if i = slices.IndexFunc(nic.Addresses, func(a Address) bool { return a.Private == spec.Private }); i < 0 {
@@ -163,6 +164,7 @@ func (tx *Tx) requireGateway(vpc string) error {
 // mapAddress associates an Elastic IP with the address a of an interface. The caller writes the interface.
 func (tx *Tx) mapAddress(e *ElasticIP, nic *Interface, a *Address) {
 	a.Public, a.Allocation, a.Association = e.Public, e.Allocation, ids.New(ids.AddressAssociation)
+	// This count keeps the VPC's internet gateway from being detached.
 	tx.use(publicCounter(nic.VPC), 1)
 	c := *e
 	c.Association, c.Interface, c.Private = a.Association, nic.ID, a.Private

@@ -100,6 +100,7 @@ func (tx *Tx) changeEndpoint(ctx context.Context, e Endpoint, c EndpointChange) 
 		e.Policy = c.Policy
 	}
 	e.RecordType = cmp.Or(c.RecordType, e.RecordType)
+	// An empty Service means the S3 gateway endpoint.
 	if e.Service != "" {
 		return tx.changeInterfaceEndpoint(e, c)
 	}
@@ -122,6 +123,7 @@ func (tx *Tx) changeEndpoint(ctx context.Context, e Endpoint, c EndpointChange) 
 			err = errs.New(errs.Invalid, "InvalidParameter", "Route table %s is not associated with %s", id, e.ID)
 		case remove:
 			err = tx.putRoutes(t, slices.Delete(slices.Clone(t.Routes), at, at+1))
+		// The table already has the route.
 		case at >= 0:
 		case slices.ContainsFunc(t.Routes, func(r Route) bool { return r.PrefixList == S3PrefixList }):
 			err = errs.New(errs.Exists, RouteExists,

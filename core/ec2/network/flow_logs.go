@@ -38,6 +38,7 @@ func (s *Service) CreateFlowLogs(ctx context.Context, account string, spec FlowL
 				tx.tag(l.ID, spec.Tags)
 				made = append(made, l.ID)
 			}
+			// createIdempotent records a single string, so join the IDs.
 			return strings.Join(made, " "), nil
 		})
 	return strings.Fields(list), err

@@ -9,6 +9,8 @@ import (
 
 // load replaces the state with the rows of a snapshot.
 func (s *Service) load(it kv.Iterator, index kv.Index) error {
+	// A tag is the key byte that gives a row's type. Private addresses are derived from interfaces, and counters are
+	// not cached.
 	st, skipped := newState(), func(tag byte) bool { return tag == tagPrivate || tag == tagCounter }
 	if s.conf.CachedRecords > 0 {
 		st.cache = newAccountCache(s, st)
@@ -17,6 +19,7 @@ func (s *Service) load(it kv.Iterator, index kv.Index) error {
 	}
 	for ok := it.First(); ok; {
 		if key := it.Key(); len(key) > len(RowPrefix) && skipped(key[len(RowPrefix)]) {
+			// Skip all rows with this tag.
 			ok = it.SeekGE(rowKey(key[len(RowPrefix)]+1, ""))
 			continue
 		}
@@ -40,10 +43,13 @@ func (s *Service) load(it kv.Iterator, index kv.Index) error {
 func (s *Service) apply(ev kv.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// Hosts can apply replaced groups, ACLs and route tables incrementally. further means that something else changed
+	// too.
 	replaced, further := s.mu.state.classify(ev)
 	st, next, changed := s.mu.state, s.mu.version+1, false
 	// Apply deletions first: one commit may move an address from a deleted row to another row, but never the reverse.
 	for _, row := range ev.Deletes {
+		// Mark before and after each change, to cover the VPCs of both the old and the new record.
 		st.markChanged(row, next)
 		changed = st.remove(row) || changed
 		st.markChanged(row, next)

@@ -20,6 +20,7 @@ func (f *Frontend) node(nic string) FrontendNode {
 	if k := slices.IndexFunc(f.Placed, func(n FrontendNode) bool { return n.Interface == nic }); k >= 0 {
 		return f.Placed[k]
 	}
+	// An older record has a single host for all interfaces. Otherwise these fields are empty, and the node is unplaced.
 	return FrontendNode{Interface: nic, Host: f.SoleHost, ServedBy: f.SoleServedBy}
 }
 
@@ -66,6 +67,7 @@ const frontendTimeout = 15 * time.Second
 func (f *Frontend) State(now time.Time) (code, reason string) {
 	var hasNew, wasServed bool
 	for _, n := range f.Nodes() {
+		// ServedBy is empty until a host has first reported the node in service.
 		hasNew, wasServed = hasNew || n.ServedBy == "", wasServed || n.ServedBy != ""
 		reason = cmp.Or(reason, n.Failure)
 		if n.Host == "" {

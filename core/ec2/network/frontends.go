@@ -52,6 +52,7 @@ func (tx *Tx) PutFrontend(spec FrontendSpec) (all []*Interface, err error) {
 		st := tx.state()
 		f := Frontend{ID: spec.ID, Account: tx.account, Internal: spec.Internal, Created: tx.now}
 		if old := read(tx, st.frontends, spec.ID); old != nil {
+			// Convert an older single-host record to per-node placement.
 			f = *old.WithNodes(old.Nodes())
 		}
 		f.ZoneAffinity = spec.ZoneAffinity
@@ -77,6 +78,7 @@ func (tx *Tx) PutFrontend(spec FrontendSpec) (all []*Interface, err error) {
 		f.Interfaces, f.Zones = nil, nil
 		for _, nic := range all {
 			f.Interfaces, f.Zones = append(f.Interfaces, nic.ID), append(f.Zones, nic.Zone)
+			// setGroups would add the default group, which a network load balancer without groups must not get.
 			if len(spec.Groups)+len(nic.Groups) > 0 || !isNetworkType(f.ID) {
 				if err := tx.setGroups(nic, spec.Groups); err != nil {
 					return err

@@ -17,6 +17,7 @@ func (s *Service) CreateGateway(ctx context.Context, account string, tagged tags
 		if have := tx.state().gateways.byAccount.count(account); have >= s.limit.Gateways {
 			return exceeded(LimitGateways, "The maximum number of internet gateways has been reached.")
 		}
+		// Enforce the quota again at commit time, against concurrent requests.
 		tx.limit(quotaOf(account, quotaGateways), s.limit.Gateways)
 		gw = tx.createGatewayRows()
 		tx.tag(gw.ID, tagged)
@@ -75,6 +76,7 @@ func (s *Service) DetachGateway(ctx context.Context, account, id, vpc string) er
 			return fail(DependencyViolation, "Network %s has some mapped public address(es). "+
 				"Please unmap those public address(es) before detaching the gateway.", vpc).On(vpc)
 		}
+		// Fail the commit if a public address is mapped concurrently.
 		tx.limit(usersOf(publicCounter(vpc)), 0)
 		c := *gw
 		c.VPC = ""
@@ -136,6 +138,7 @@ func (s *Service) CreateEgressOnlyGateway(
 				"Network %s already has an egress-only internet gateway.", vpc)
 		}
 		g := &Gateway{ID: ids.New(ids.EgressOnlyGateway), Account: account, VPC: vpc, Created: tx.now}
+		// Rewrite the VPC unchanged, so that concurrent creations conflict.
 		touch(tx, st.vpcs, vpc)
 		create(tx, st.egressOnly, g.ID, g)
 		tx.tag(g.ID, tagged)

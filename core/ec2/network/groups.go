@@ -63,6 +63,7 @@ func (tx *Tx) createGroup(spec GroupSpec, ingress []Rule) (*Group, error) {
 		return nil, errs.New(errs.Exists, GroupDuplicate, "The security group '%s' already exists for VPC '%s'",
 			spec.Name, id).On(spec.Name)
 	}
+	// The default group does not count toward the quota.
 	if err := tx.quota(id, quotaGroups, st.inVPC.groups.count(id)-1, tx.s.limit.GroupsPerVPC, LimitGroups,
 		"The maximum number of security groups has been reached."); err != nil {
 		return nil, err
@@ -124,6 +125,7 @@ func (s *Service) DeleteGroup(ctx context.Context, account, id string) error {
 		if st.nics.inGroup.count(id) > 0 || st.referrers.count(id) > 0 {
 			return errs.New(errs.Conflict, DependencyViolation, "resource %s has a dependent object", id).On(id)
 		}
+		// Repeat the check at commit time, against the reference count that tx.use maintains.
 		tx.requireUnused(id)
 		tx.use(g.VPC, -1)
 		tx.count(quotaOf(g.VPC, quotaGroups), -1)
@@ -214,6 +216,7 @@ func (s *Service) Authorize(
 
 // putRules replaces the rules of a group.
 func (tx *Tx) putRules(g *Group, rules []Rule) error {
+	// A group already above the limit may change, but not grow.
 	if tx.ruleLoad(rules).exceeds(tx.s.limit.RulesPerGroup, tx.ruleLoad(g.Rules)) {
 		return exceeded(LimitRules, "The maximum number of rules per security group has been reached.").On(g.ID)
 	}

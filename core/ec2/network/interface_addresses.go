@@ -134,6 +134,7 @@ func (tx *Tx) assignExtra(sub *Subnet, nic *Interface, x ExtraAddresses, avoid [
 		}
 		tx.use(sub.IPv6.ID, int64(moreIPv6))
 	}
+	// Each zero value asks for any free address or prefix.
 	for _, a := range slices.Concat(x.IPv6, make([]netip.Addr, x.ipv6Count())) {
 		if err := tx.takeIPv6(sub, nic, a); err != nil {
 			return err
@@ -160,6 +161,7 @@ func (tx *Tx) takeIPv6(sub *Subnet, nic *Interface, a netip.Addr) error {
 		switch {
 		case !block.Contains(a):
 			return invalid("Address %s does not fall within the subnet's address range", a)
+		// The first four addresses are reserved, as is the address that stands for each /80 prefix.
 		case netip.PrefixFrom(block.Addr(), 126).Contains(a), a == constraint.PrefixKey(a):
 			return invalid("Address %s is in subnet's reserved address range", a)
 		case tx.isTaken(sub, a), tx.isTaken(sub, constraint.PrefixKey(a)):
@@ -168,6 +170,7 @@ func (tx *Tx) takeIPv6(sub *Subnet, nic *Interface, a netip.Addr) error {
 		return nil
 	}
 	first, reservations := netip.PrefixFrom(block.Addr(), constraint.DelegatedBits), st.reservationsOf(sub.ID)
+	// Prefer the first /80, and fall back to the whole subnet.
 	for _, r := range []netip.Prefix{first, block} {
 		if !a.IsValid() && !reservations.cover(r) {
 			p, _ := pickBlock(r, 128, func(p netip.Prefix) bool {

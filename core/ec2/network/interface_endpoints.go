@@ -58,6 +58,7 @@ func (tx *Tx) changeInterfaceEndpoint(e Endpoint, c EndpointChange) error {
 		return err
 	}
 	kept := slices.DeleteFunc(slices.Clone(e.Groups), func(g string) bool { return slices.Contains(c.RemoveGroups, g) })
+	// groupsFor needs only the VPC. The placeholder subnet's ID appears in error messages.
 	groups, err := tx.groupsFor(&Subnet{ID: "of " + e.ID, VPC: e.VPC}, append(kept, c.AddGroups...), nil)
 	if err != nil {
 		return err
@@ -166,6 +167,7 @@ func (a *Account) InterfaceEndpoint(
 		return e.ID, st.groupsAdmit(e, guest, from.Addr()) && slices.ContainsFunc(e.Interfaces, func(id string) bool {
 			subnet := orZero(st.interfaces, id).Subnet
 			acl := orZero(st.acls, orZero(st.subnets, subnet).ACL).Entries
+			// ACLs do not apply within a subnet. They are stateless, so both the request and the reply must be allowed.
 			return subnet == guest.Subnet ||
 				allowsTCP(acl, false, from.Addr(), endpointPort) && allowsTCP(acl, true, from.Addr(), int(from.Port()))
 		})

@@ -146,6 +146,7 @@ func (s *Service) AssignAddresses(
 			return err
 		}
 		c := nic.edit()
+		// Each zero address asks takePrivate for any free one.
 		for _, a := range slices.Concat(named, make([]netip.Addr, n)) {
 			if a.IsValid() && slices.ContainsFunc(c.Addresses, func(have Address) bool { return have.Private == a }) {
 				added = append(added, a)

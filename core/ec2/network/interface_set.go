@@ -127,6 +127,7 @@ func (s *interfaceSet) put(id string, data []byte, rev kv.Index) (err error) {
 	if s.scratch.at == (Attachment{}) {
 		n.Attachment = nil
 	}
+	// pack moves the unique fields out of n. What remains is the template.
 	e := entry{packed: pack(n, rev)}
 	if s.scratch.encoded, err = n.MarshalMsg(s.scratch.encoded[:0]); err != nil {
 		return fmt.Errorf("row of the interface %q: %w", id, err)
@@ -175,6 +176,7 @@ func (s *interfaceSet) intern(n *Interface, encoded []byte) slot {
 
 // compare orders interfaces by id.
 func (s *interfaceSet) compare(a, b slot) int {
+	// whole marks an interface that could not be packed, whose key need not sort like its ID.
 	if x, y := s.entries.at(a), s.entries.at(b); !x.whole && !y.whole {
 		return cmp.Compare(x.id, y.id)
 	}
@@ -259,6 +261,7 @@ func (s *interfaceSet) find(id string) slot {
 		return 0
 	}
 	key, reversible := parseKey(interfacePrefix, id)
+	// A key that is not reversible is a hash, so confirm the ID.
 	if k := s.byID[key]; k != 0 && (reversible || s.shared(k).ID == id) {
 		return k
 	}

@@ -60,12 +60,14 @@ func (tx *Tx) createInterfaceRows(sub *Subnet, groups []string, spec InterfaceSp
 	if nic.Addresses, err = tx.takeAddresses(sub, nic.ID, spec.Private, spec.Secondary, spec.SecondaryN); err != nil {
 		return nil, err
 	}
+	// Check the IPv4 total, now that both prefixes and addresses are assigned.
 	if err := tx.checkAddressQuota(nic, false, 0); err != nil {
 		return nil, err
 	}
 	if err := nic.setPrimaryIPv6(spec.PrimaryIPv6); err != nil {
 		return nil, err
 	}
+	// Reference counts keep the subnet and the groups from being deleted.
 	tx.use(sub.ID, 1)
 	for _, g := range groups {
 		tx.use(g, 1)
@@ -304,6 +306,7 @@ func (tx *Tx) StopInstance(instance string) error {
 		for _, nic := range tx.ofInstance(instance) {
 			c := nic.edit()
 			for i := range c.Addresses {
+				// An address without an allocation ID is not an Elastic IP.
 				if a := &c.Addresses[i]; a.Allocation == "" {
 					tx.dropPublic(c, a)
 				}

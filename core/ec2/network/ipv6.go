@@ -49,6 +49,7 @@ func pickBlock(r netip.Prefix, bits int, free func(netip.Prefix) bool) (netip.Pr
 	if bits < r.Bits() {
 		return netip.Prefix{}, false
 	}
+	// There are 2^width candidates. An odd stride visits each of them once.
 	width, n, stride := min(bits-r.Bits(), 64), rand.Uint64(), rand.Uint64()|1
 	tries, exhaustive := 256, width <= 12
 	if exhaustive {
@@ -60,6 +61,7 @@ func pickBlock(r netip.Prefix, bits int, free func(netip.Prefix) bool) (netip.Pr
 			n = rand.Uint64() // with a short stride, all tries could lie in one reservation
 		}
 		raw := r.Addr().AsSlice()
+		// Write the low bits of n into the address, between the two prefix lengths.
 		for k := range width {
 			at := bits - 1 - k
 			raw[at/8] |= byte(n>>k&1) << (7 - at%8)
@@ -173,6 +175,7 @@ func (tx *Tx) newSubnetBlock(vpc *VPC, cidr netip.Prefix) (*CIDRAssociation, err
 			return nil, fail(SubnetConflict, "The IPv6 CIDR '%s' conflicts with another subnet", cidr)
 		}
 	}
+	// Rewriting the VPC makes concurrent assignments of subnet ranges conflict.
 	touch(tx, st.vpcs, vpc.ID)
 	return &CIDRAssociation{ID: ids.New(ids.SubnetCIDRAssociation), CIDR: cidr}, nil
 }
@@ -209,6 +212,7 @@ func (s *Service) DisassociateSubnetIPv6(ctx context.Context, account, assoc str
 		sub = read(tx, st.subnets, all[at].ID)
 		used := st.reservationsOf(sub.ID).overlap(sub.IPv6.CIDR) || tx.hasRouteInto(sub.VPC, sub.IPv6.CIDR)
 		for _, k := range st.nics.inSubnet.of(sub.ID).slots {
+			// true counts the IPv6 addresses and prefixes.
 			used = used || st.nics.shared(k).addressCount(true) > 0
 		}
 		if used {

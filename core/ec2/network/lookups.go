@@ -28,6 +28,7 @@ func (s *Service) VPCAt(a netip.Addr) (string, error) {
 	if a.Is6() {
 		return block.ID, nil
 	}
+	// id may still be an Elastic IP's allocation id, which has to be resolved to its interface.
 	if e, err := find(s, id, func(st *state) *table[ElasticIP] { return st.elasticIPs }); err != nil {
 		return "", err
 	} else if e != nil { // the account is not cached in memory
@@ -42,6 +43,7 @@ func (st *state) vpcAtPublic(address string) string {
 }
 
 func (st *state) interfaceAtPublic(address string) string {
+	// The holder is an Elastic IP or, for an automatic address, the interface itself.
 	holder := orZero(st.public, address).ID
 	if e := st.elasticIPs.get(holder); e != nil {
 		return e.Interface
@@ -56,6 +58,7 @@ func InterfacesAt(v kv.View, subnets []*Subnet, a netip.Addr) (all []string, _ e
 			continue
 		}
 		if row, err := v.Get(rowKey(tagPrivate, privateName(sub.ID, a))); err == nil {
+			// Field "i" of the address row is the id of the interface.
 			all = append(all, controlstore.Field("i")(nil, row.Data))
 		} else if !errors.Is(err, kv.ErrNotFound) {
 			return nil, err
@@ -67,6 +70,7 @@ func InterfacesAt(v kv.View, subnets []*Subnet, a netip.Addr) (all []string, _ e
 func (st *state) locate(vpc string, a netip.Addr) (zone string, _ *Interface) {
 	for id := range st.inVPC.subnets.ids(vpc) {
 		sub := st.subnets.get(id)
+		// Reserved addresses do not match. In an IPv6 block, those are the first four.
 		if block := sub.ipv6Block(); sub.CIDR.Contains(a) && !reserved(sub.CIDR, a) ||
 			block.Contains(a) && !netip.PrefixFrom(block.Addr(), 126).Contains(a) {
 			return sub.Zone, st.nics.record(st.nics.holder(id, a))

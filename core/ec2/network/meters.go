@@ -44,6 +44,7 @@ func meterInterface(_ string, value []byte) (r meter.Reading, _ error) {
 	var e Interface
 	err := schema.Decode(value, &e)
 	for _, a := range e.Addresses {
+		// An address with an allocation is an Elastic IP, which meterElasticIP counts.
 		if a.Public.IsValid() && a.Allocation == "" {
 			r.Add(addressInUse, 1)
 		}

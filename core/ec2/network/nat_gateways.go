@@ -119,6 +119,7 @@ func (s *Service) CreateNATGateway(
 		if err != nil {
 			return "", err
 		}
+		// Records are encoded at commit, so later changes to nic are saved too.
 		nic.NATGateway, nic.RequesterManaged = id, true
 		create(tx, st.nats, id, &NATGateway{
 			ID: id, Account: account, VPC: sub.VPC, Subnet: sub.ID, Zone: sub.Zone, Interface: nic.ID,
@@ -183,6 +184,7 @@ func (s *Service) AddNATAddresses(
 		if err != nil {
 			return err
 		}
+		// For a zero address, takePrivate picks any free one.
 		for _, a := range slices.Concat(x.Private, make([]netip.Addr, unnamed)) {
 			if a, err = tx.takePrivate(peek(tx, tx.state().subnets, g.Subnet), nic.ID, a); err != nil {
 				return err
@@ -210,6 +212,7 @@ func (s *Service) RemoveNATAddresses(
 			if at < 0 && ids.Check(ids.AddressAssociation, name) == nil {
 				return ids.NotFound(ids.AddressAssociation, name)
 			}
+			// Index 0 is the primary address.
 			if at <= 0 {
 				return invalid("%s is not a secondary address that can be removed from %s.", errs.Clip(name), id)
 			}
@@ -239,6 +242,7 @@ func (s *Service) DeleteNATGateway(ctx context.Context, account, id string) erro
 // endNATGateway deletes a gateway's interface and marks the gateway as deleted, or as failed if failure is set.
 func (tx *Tx) endNATGateway(g NATGateway, failure string) {
 	st := tx.state()
+	// The interface is gone if the gateway has already ended.
 	if nic := read(tx, st.interfaces, g.Interface); nic != nil {
 		tx.deleteInterface(nic)
 		tx.count(quotaOf(g.Account, quotaNATs+g.Zone), -1)

@@ -43,6 +43,7 @@ func (s *Service) createIdempotent(
 		return err
 	})
 	if errors.Is(err, errTokenUsed) {
+		// The earlier request's resource may not be in this node's memory yet.
 		return id, controlstore.Failed(op, s.CatchUp(ctx))
 	}
 	return id, err

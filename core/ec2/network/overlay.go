@@ -42,6 +42,7 @@ func vniDigits(vpc string) string { return vpc[max(0, len(vpc)-6):] }
 func newOverlayID(ctx context.Context, s *Service, kind ids.Kind) (string, error) {
 	for {
 		id := ids.New(kind)
+		// A VPC uses only d[0].
 		d := peeringDigits(id)
 		free, err := isFreeVNI(ctx, s, d[0])
 		if free && kind == ids.Peering {
@@ -54,6 +55,7 @@ func newOverlayID(ctx context.Context, s *Service, kind ids.Kind) (string, error
 }
 
 func isFreeVNI(ctx context.Context, s *Service, digits string) (bool, error) {
+	// With an index, memory holds only some accounts, so the stored rows must be checked too.
 	if s.index != nil {
 		if users, err := listed(ctx, s, termVNI+digits); err != nil || len(users) > 0 {
 			return false, err
@@ -92,6 +94,7 @@ func (st *state) peeringVNI(p *Peering, vpc string) (own, peer int) {
 	for k, digits := range peeringDigits(p.ID) {
 		n, _ := strconv.ParseUint(digits, 16, 24) // 0 after an error
 		vnis[k] = int(n)
+		// The count includes this peering.
 		if n == 0 || st.withVNI.count(digits)+st.peeringVNIs.count(digits) > 1 {
 			return 0, 0
 		}
@@ -109,6 +112,7 @@ func (h HostView) AddRemote(d *Desired, elsewhere func(Key) netip.Addr, hosts fu
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	st := h.mu.state
+	// locate leaves Host invalid unless the interface is on another host.
 	locate := func(k slot) Remote {
 		r := Remote{nic: st.nics.compact(k)}
 		switch n := r.nic.template; {
@@ -116,6 +120,7 @@ func (h HostView) AddRemote(d *Desired, elsewhere func(Key) netip.Addr, hosts fu
 		case n.Attachment != nil:
 			r.Host = elsewhere(r.nic.instance)
 		default:
+			// An unattached interface may belong to a NAT gateway or a load balancer.
 			host := orZero(st.nats, n.NATGateway).Host
 			if f := st.frontends.get(n.Balancer); f != nil {
 				host = f.node(r.Interface().ID).Host

@@ -129,6 +129,7 @@ func (c compact) unpack() *Interface {
 		at      Attachment
 		primary [1]Address
 	}{nic: *c.template}
+	// The three ids and the MAC address are slices of one string.
 	const idEnd = len(interfacePrefix) + 16
 	const macEnd = idEnd + 17
 	const instanceEnd = macEnd + len(instancePrefix) + 16
@@ -168,6 +169,7 @@ func (c compact) appendKeys(all []netip.Addr) []netip.Addr {
 	first := len(all)
 	all = c.template.AppendKeys(all)
 	if !c.whole {
+		// Restore the primary address, which pack cleared in the template.
 		all[first] = netip.AddrFrom4(c.private)
 	}
 	return all

@@ -157,6 +157,7 @@ func (s *Service) CreatePeering(ctx context.Context, account string, spec Peerin
 			return ids.NotFound(ids.VPC, spec.PeerVPC)
 		}
 		requested := recordsOf(st.peerings, account)
+		// The loop assigns the result p, so a repeated request returns the existing peering.
 		for _, p = range requested {
 			if p.VPC == spec.VPC && p.PeerVPC == spec.PeerVPC && p.PeerAccount == peerAccount && p.Ended.IsZero() {
 				return nil
@@ -171,6 +172,7 @@ func (s *Service) CreatePeering(ctx context.Context, account string, spec Peerin
 		tx.tag(p.ID, spec.Tags)
 		tx.trimEndedPeerings(requested)
 		if misaddressed || peerAccount == account && slices.ContainsFunc(vpc.Blocks(), peer.overlaps) {
+			// Records are encoded at commit, so this changes the row created above.
 			p.State, p.Ended = PeeringFailed, tx.now
 			return nil
 		}
@@ -290,6 +292,7 @@ func (s *Service) RejectPeering(ctx context.Context, account, id string) error {
 		if err != nil {
 			return err
 		}
+		// This write is discarded if the check below fails.
 		tx.setPeeringState(*p, PeeringRejected)
 		return tx.checkTransition(p, PeeringRejected, PeeringPending)
 	})
@@ -308,6 +311,7 @@ func (s *Service) DeletePeering(ctx context.Context, account, id string) error {
 		case p.Account != account:
 			err = fail(OperationDenied, "Only the requester can delete the pending peering %s. Reject it instead.", id)
 		}
+		// This write is discarded if err is set.
 		tx.setPeeringState(*p, PeeringDeleted)
 		return err
 	})

@@ -66,6 +66,7 @@ func placementEntries(tag byte, id string, placements []Placement, hosts ...stri
 func (s *Service) UnsettledNATGateways(
 	ctx context.Context, settled func(Placement) bool,
 ) (due []*NATGateway, load map[string]int, err error) {
+	// There is no index if all accounts are in memory.
 	if s.index == nil {
 		return unsettledAmong(s.Hosts.NATGateways(), settled)
 	}

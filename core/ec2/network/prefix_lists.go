@@ -247,6 +247,7 @@ func (tx *Tx) checkListUsers(id string, grown bool) error {
 	const tooLarge = "With this maximum number of entries, %s would exceed its quota."
 	for user := range st.listUsers.ids(id) {
 		t := read(tx, st.tables, user)
+		// A user that is not a route table is a security group.
 		if t == nil {
 			if grown && tx.ruleLoad(read(tx, st.groups, user).Rules).exceeds(tx.s.limit.RulesPerGroup, nil) {
 				return exceeded(LimitRules, tooLarge, user)

@@ -16,6 +16,7 @@ var PublicQuota = quota.Define(quota.Spec{Name: "public-addresses", Default: quo
 func DefaultPublicQuota(pool []netip.Prefix) int64 {
 	var size int64
 	for _, p := range pool {
+		// The first and last addresses of a range are not used.
 		size += 1<<(32-p.Bits()) - 2
 	}
 	return max(size/4, 1)

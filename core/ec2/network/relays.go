@@ -48,6 +48,7 @@ func appendBlocks(all []netip.Prefix, r netip.Prefix, bits int) []netip.Prefix {
 		return append(all, r)
 	}
 	raw := r.Addr().AsSlice()
+	// Split r in half: the upper half has the first host bit set.
 	raw[r.Bits()/8] |= 0x80 >> (r.Bits() % 8)
 	upper, _ := netip.AddrFromSlice(raw)
 	all = appendBlocks(all, netip.PrefixFrom(r.Addr(), r.Bits()+1), bits)

@@ -79,6 +79,7 @@ func (s *Service) CreateReservation(
 			return exceeded("SubnetCidrReservationLimitExceeded",
 				"The maximum number of subnet CIDR reservations has been reached.")
 		}
+		// Rewriting the subnet makes concurrent reservations conflict.
 		touch(tx, st.subnets, sub.ID)
 		create(tx, st.reservations, r.ID, &r)
 		tx.tag(r.ID, tagged)
@@ -90,6 +91,7 @@ func (s *Service) CreateReservation(
 func (s *Service) DeleteReservation(ctx context.Context, account, id string) (r *Reservation, err error) {
 	err = s.change(ctx, "network.DeleteReservation", account, func(tx *Tx) (err error) {
 		r, err = getOwned(tx, tx.state().reservations, id, read)
+		// These writes are discarded if err is set.
 		drop(tx, tx.state().reservations, id)
 		tx.untag(id)
 		return err

@@ -22,6 +22,7 @@ func (s *Service) CreateRouteTable(
 			return "", err
 		}
 		t := &RouteTable{ID: ids.New(ids.RouteTable), Account: account, VPC: vpc, Created: tx.now}
+		// The reference count keeps the VPC from being deleted.
 		tx.use(vpc, 1)
 		create(tx, st.tables, t.ID, t)
 		tx.tag(t.ID, tagged)
@@ -66,6 +67,7 @@ func (s *Service) AssociateRouteTable(ctx context.Context, account, id, subnet s
 	assoc := ids.New(ids.RouteTableAssociation)
 	err := s.change(ctx, "network.AssociateRouteTable", account, func(tx *Tx) error {
 		st := tx.state()
+		// With require, the commit fails if the record is deleted meanwhile; with read, if it changes at all.
 		t, err := getOwned(tx, st.tables, id, require[RouteTable])
 		if err != nil {
 			return err

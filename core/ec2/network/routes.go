@@ -61,6 +61,7 @@ func (tx *Tx) setTarget(r *Route, t *RouteTable, spec RouteSpec) (vpc string, _ 
 	switch {
 	case spec.Gateway != "", spec.EgressOnlyGateway != "":
 		id, gateways, field := cmp.Or(spec.Gateway, spec.EgressOnlyGateway), st.gateways, &r.Gateway
+		// Either parameter can name an egress-only gateway.
 		if spec.Gateway == "" || ids.Check(ids.EgressOnlyGateway, id) == nil {
 			gateways, field = st.egressOnly, &r.EgressOnlyGateway
 		}
@@ -98,6 +99,7 @@ func (tx *Tx) setTarget(r *Route, t *RouteTable, spec RouteSpec) (vpc string, _ 
 			return "", invalid("The VPC peering connection %s is in the state %s.", p.ID, p.State)
 		}
 		r.Peering = p.ID
+		// A peering belongs to both of its VPCs.
 		if p.PeerVPC == t.VPC {
 			return p.PeerVPC, nil
 		}
@@ -153,6 +155,7 @@ func (tx *Tx) checkDestinations(vpc string, r *Route) error {
 		if at < 0 || tx.isLocalRoute(vpc, d) {
 			return invalid("Route destination %s doesn't match any subnet CIDR blocks.", d)
 		}
+		// The read makes the commit fail if the subnet changes meanwhile.
 		read(tx, st.subnets, subnets[at].ID)
 	}
 	return nil

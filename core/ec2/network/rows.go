@@ -58,6 +58,7 @@ func rowKey(tag byte, id string) []byte {
 // families declares which account's metadata budget each of this package's rows is charged to.
 func families() []controlstore.Family {
 	prefix := func(tag byte) string { return string(rowKey(tag, "")) }
+	// heldBy charges a row like the resource whose id is in its field "i". Below, field "a" is the account.
 	heldBy := func(tag, holder byte) controlstore.Family {
 		return controlstore.Family{Prefix: prefix(tag), Weight: controlstore.Indexed,
 			Parent: func(key, value []byte) []byte {

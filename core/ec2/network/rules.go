@@ -169,7 +169,9 @@ func changeRules(
 ) error {
 	var named []string
 	for i := range specs {
+		// Without an index, all accounts are already in memory.
 		if id := specs[i].Group; id != "" && s.index != nil {
+			// The group may be given as ACCOUNT/ID.
 			named = append(named, id[strings.IndexByte(id, '/')+1:])
 		}
 	}

@@ -246,6 +246,7 @@ func (c *Config) privateDomain() string {
 // VPC needs both of its DNS attributes.
 func (s *Service) PublicName(v *VPC, a netip.Addr) string {
 	switch {
+	// The address has no name.
 	case !a.IsValid() || v == nil || !v.DNSHostnames || !v.DNSSupport:
 	case s.conf.PublicDomain != "":
 		return "ec2-" + strings.ReplaceAll(a.String(), ".", "-") + "." + s.conf.PublicDomain

@@ -31,8 +31,11 @@ func vniTopic(digits string) string { return share.Topic("vni", digits) }
 // replicated summary names its host.
 func shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules {
 	route := func(key, value []byte, to *share.Routes) error {
+		// The fields read below are "a" (account), "v" (VPC) and "h" (host). Add publishes a row under topics; Link
+		// subscribes the first topic's subscribers to the others.
 		field := func(name string) string { return controlstore.Field(name)(key, value) }
 		switch tag, id, _ := splitRow(key); tag {
+		// Hosts do not need these rows.
 		case tagCounter, tagName, tagRule, tagDefaults, tagIPv6Block, tagListVersion, tagReservation:
 		case tagElasticIP: // see routeInterface
 		case tagVPC:
@@ -86,6 +89,7 @@ func (p Pool) routeInterface(key, value []byte, to *share.Routes, instanceRow fu
 	for _, a := range nic.RoutedAddresses() {
 		topics = p.appendTopic(topics, a, to)
 	}
+	// Any topic beyond the VPC's means that the interface has a public IPv4 or an IPv6 address.
 	if len(topics) > 1 {
 		to.Link(share.AllNodes, AllHostsTopic)
 	} else if nic.Balancer != "" || nic.NATGateway != "" || nic.Attachment != nil && nic.Attachment.DeviceIndex != 0 {

@@ -217,6 +217,7 @@ func (st *state) linkGroup(g *Group, id string) {
 	for i := range g.Rules {
 		r := &g.Rules[i]
 		st.listUsers.add(r.PrefixList, id)
+		// GroupVPC is set only if the referenced group is in another VPC.
 		if r.GroupVPC != "" {
 			st.peerReferrers.add(g.VPC+"/"+r.Group, id)
 		} else if r.Group != id {

@@ -53,6 +53,7 @@ func indexEntries(tag byte, id string, data []byte) (all []controlstore.Entry) {
 	case tagPeering:
 		terms = append(terms, termVNI+peeringDigits(id)[0], termVNI+peeringDigits(id)[1])
 		if p := new(Peering); schema.Decode(data, p) == nil && p.State != PeeringActive {
+			// Sweep also needs the peer VPC's row, to fail a request whose VPC is gone.
 			add(name+" "+rowName(tagVPC, p.PeerVPC), termSweep)
 		}
 	case tagNAT:
@@ -88,12 +89,14 @@ func find[T any](s *Service, id string, in func(*state) *table[T]) (*T, error) {
 	t := in(s.mu.state)
 	v := t.get(id)
 	s.mu.RUnlock()
+	// Without an index, all accounts are in memory, so a miss is final.
 	if v != nil || id == "" || s.index == nil {
 		return v, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), accountcache.LoadTimeout)
 	defer cancel()
 	row, err := s.conf.Replica.Get(ctx, kv.Control, rowKey(t.tag, id))
+	// An id that is too long for a key cannot exist.
 	if errors.Is(err, kv.ErrNotFound) || errors.Is(err, kv.ErrTooLarge) {
 		return nil, nil
 	} else if err == nil {
@@ -155,6 +158,7 @@ func commitRows(ctx context.Context, s *Service, op string, names []string, deci
 	}
 	return controlstore.UpdateView(ctx, s.store, op, func(v kv.View, b *kv.Batch) error {
 		tx := s.Begin(b, "")
+		// decide sees a temporary state that holds only the named rows.
 		tx.partial = newState()
 		rows, err := appendRows(nil, v, names)
 		for _, row := range rows {

@@ -23,6 +23,7 @@ type SubnetSpec struct {
 func (s *Service) Zone(name, id string) (Zone, error) {
 	var names []string
 	for _, z := range s.conf.Zones {
+		// An empty name or id matches any zone.
 		if name == z.Name && (id == "" || id == z.ID) || name == "" && (id == "" || id == z.ID) {
 			return z, nil
 		}
@@ -83,6 +84,7 @@ func (tx *Tx) checkSubnetRange(vpc *VPC, cidr netip.Prefix) error {
 	for _, c := range vpc.CIDRs {
 		inside = inside || c.CIDR.Overlaps(cidr) && cidr.Bits() >= c.CIDR.Bits()
 	}
+	// largest and smallest are the prefix lengths of the largest and smallest allowed ranges.
 	if !inside || cidr.Bits() < largest || cidr.Bits() > smallest {
 		return errs.New(errs.Invalid, SubnetRange, "The CIDR '%s' is invalid.", cidr).On(cidr.String())
 	}
@@ -119,12 +121,14 @@ func (s *Service) CreateDefaultSubnet(ctx context.Context, account, zone string)
 			}
 		}
 		for i := range maxZones {
+			// Try each /20 (4,096 addresses) of the VPC's primary range.
 			cidr := netip.PrefixFrom(nth(vpc.CIDRs[0].CIDR, i<<12), 20)
 			if tx.checkSubnetRange(vpc, cidr) == nil {
 				if err := tx.checkSubnetQuota(vpc); err != nil {
 					return err
 				}
 				sub = tx.createSubnetRows(vpc, zone, cidr, true)
+				// Rewriting the VPC makes concurrent subnet creations conflict.
 				update(tx, st.vpcs, vpc.ID, vpc)
 				return nil
 			}
@@ -155,6 +159,7 @@ func (s *Service) DeleteSubnet(ctx context.Context, account, id string) error {
 			drop(tx, st.reservations, reservation)
 			tx.untag(reservation)
 		}
+		// Decrement the reference counts that kept these resources from being deleted.
 		tx.use(sub.VPC, -1)
 		tx.use(sub.ACL, -1)
 		if sub.RouteTable != "" {

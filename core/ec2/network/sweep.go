@@ -21,11 +21,13 @@ const sweepBatch = 200
 // Sweep closes peering requests that have expired or whose VPC is gone, and deletes the records of NAT gateways and
 // peerings that ended more than an hour before now.
 func (s *Service) Sweep(ctx context.Context, now time.Time) error {
+	// There is no index if all accounts are in memory.
 	if s.index == nil {
 		return sweepRows(ctx, s, now, nil)
 	}
 	waiting, err := listed(ctx, s, termSweep)
 	for some := range slices.Chunk(waiting, sweepBatch) {
+		// Each entry is a space-separated list of row names.
 		err = errors.Join(err, sweepRows(ctx, s, now, strings.Fields(strings.Join(some, " "))))
 	}
 	return err

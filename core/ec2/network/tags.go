@@ -24,6 +24,7 @@ func (s *Service) TagRow(v kv.View, account, id string) ([]byte, bool, error) {
 	}
 	row, owner, err := t.rowOf(v, id)
 	if err == nil && k == ids.SecurityGroupRule {
+		// A rule's owner is its security group, which gives the account.
 		_, owner, err = st.byKind[ids.SecurityGroup].rowOf(v, owner)
 	}
 	if err == nil && k == ids.Peering { // each side has tags of its own
@@ -50,6 +51,7 @@ func (tx *Tx) tag(id string, s tags.Set) {
 
 // untag removes the tags of a resource that the transaction deletes.
 func (tx *Tx) untag(id string) {
+	// The resource was created in this transaction, so its tags were never stored.
 	if _, ok := tx.tagged[id]; ok {
 		delete(tx.tagged, id)
 		return

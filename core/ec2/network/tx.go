@@ -126,6 +126,7 @@ func read[T any](tx *Tx, t *table[T], id string) *T {
 	if v == nil {
 		return nil
 	}
+	// A row created in this transaction has no revision to check.
 	if r := tx.row(t.tag, id); r.cond != condAbsent {
 		r.cond, r.rev = condRevision, t.row(id).rev
 	}
@@ -135,6 +136,7 @@ func read[T any](tx *Tx, t *table[T], id string) *T {
 // create adds a new record. The commit fails if there is one with that id.
 func create[T any, P record[T]](tx *Tx, t *table[T], id string, v P) {
 	r := tx.row(t.tag, id)
+	// A row that the transaction has already read or written keeps its condition, so it can be dropped and recreated.
 	if r.cond == condNone && r.write == writeNone {
 		r.cond = condAbsent
 	}

@@ -108,6 +108,7 @@ func (s *Service) DeleteVPC(ctx context.Context, account, id string) error {
 			return err
 		}
 		in := &st.inVPC
+		// The one group, route table and ACL that may remain are the defaults.
 		if in.subnets.count(id) > 0 || in.gateways.count(id) > 0 || in.groups.count(id) > 1 ||
 			in.tables.count(id) > 1 || in.acls.count(id) > 1 || st.hasConnections(vpc) {
 			return dependency(id, "vpc")
@@ -136,6 +137,7 @@ func (s *Service) DeleteVPC(ctx context.Context, account, id string) error {
 		tx.untag(id)
 		if vpc.Default {
 			read(tx, st.defaults, account)
+			// An empty record says that the account had a default VPC and deleted it.
 			update(tx, st.defaults, account, &defaultsRecord{})
 		}
 		return nil

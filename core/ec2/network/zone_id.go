@@ -9,6 +9,7 @@ func ZoneID(region string, i int) string {
 		switch {
 		case n == 0 || part == "":
 			b.WriteString(part)
+		// A compound direction keeps both initials: southeast becomes se.
 		case len(part) == len("northeast") && (strings.HasPrefix(part, "north") || strings.HasPrefix(part, "south")):
 			b.WriteString(part[:1] + part[5:6])
 		default:

@@ -26,6 +26,7 @@ func (h *Header) peer(egress bool) netip.Addr {
 // match splits destination ports into those that a rule matches and the rest. It ignores the rule's peer.
 func (h *Header) match(r netfw.Rule, ports Ports) (matched, others Ports) {
 	switch {
+	// All ports match. For ICMP, below, From and To are the type and the code.
 	case r.Protocol == netfw.Any:
 	case r.Protocol != h.Protocol,
 		h.isICMP() && (r.From != netfw.Any && r.From != h.ICMPType || r.To != netfw.Any && r.To != h.ICMPCode):
@@ -45,12 +46,15 @@ func (w *walk) narrow(hop Hop, denied []PortRange) bool {
 
 // passGroups applies the security groups of an interface, and reports whether they allow any of the traffic.
 func (w *walk) passGroups(n *nic, egress bool) bool {
+	// NAT gateways have no security groups.
 	if n.NATGateway {
 		return true
 	}
+	// Security groups are stateful: replies always pass.
 	if w.isReplyAt(n) {
 		return w.narrow(n.hop(n.Groups[0], egress), nil)
 	}
+	// left holds the ports that no rule has matched yet. hop.ID stays empty until one matches.
 	hop, peer, left := n.hop("", egress), w.header.peer(egress), w.header.DstPorts
 	for _, id := range n.Groups {
 		position := n.vpc.groups[id]
@@ -64,6 +68,7 @@ func (w *walk) passGroups(n *nic, egress bool) bool {
 			}
 			var matched Ports
 			if matched, left = w.header.match(r, left); matched != nil && hop.ID == "" {
+				// The stored group lists both directions together, so count only the rules of this one.
 				hop.ID, hop.Rule = id, nth(n.vpc.Desired.Groups[position].Rules, k,
 					func(r *network.Rule) bool { return r.Egress == egress })
 			}
@@ -80,6 +85,7 @@ func (w *walk) passGroups(n *nic, egress bool) bool {
 // passACL applies the ACL of an interface's subnet, and reports whether it allows any of the traffic.
 func (w *walk) passACL(n *nic, egress bool) bool {
 	peer, left := w.header.peer(egress), w.header.DstPorts
+	// ACLs do not apply within a subnet.
 	if n.inSubnet(peer) {
 		return true
 	}

@@ -53,6 +53,7 @@ func (s *Service) newSearch(ctx context.Context, account string, q *Query) (_ *s
 	x.Tracer = New(Config{Network: s.cfg.Network, EndpointPort: s.cfg.EndpointPort, Account: account, Barrier: barrier,
 		Guest: func(string) Guest { return x.guest },
 		Runs: func(n *network.Interface) bool {
+			// id is the interface's instance, or else its NAT gateway.
 			id := cmp.Or(n.Attachment, &network.Attachment{Instance: n.NATGateway}).Instance
 			if _, known := running[id]; !known && n.Attachment != nil {
 				i, err := s.cfg.Instance(ctx, account, id)
@@ -77,13 +78,16 @@ func (s *search) findHome(dst netip.Addr) bool {
 			continue
 		}
 		switch {
+		// The destination is in this VPC, or is a bare address. From a peering, that address must be in the VPC.
 		case slices.Contains(s.to.vpcs, id),
 			s.to.id == "" && (s.from.kind != ids.Peering || dataplane.Block(s.home.Network.CIDRs, dst).IsValid()):
 			if s.from.isGateway() || s.to.isGateway() { // the path ends at the border of the VPC
 				s.only, s.vpcs = id, map[string]*vpc{id: s.home}
 			}
 			return true
+		// A gateway connects only to its own VPC.
 		case s.from.isGateway() || s.to.isGateway():
+		// Another VPC is reachable by its public address or through a peering.
 		case slices.Contains(s.to.vpcs, s.vpcAt(dst)), slices.ContainsFunc(s.home.Network.Peerings,
 			func(p netfw.Peering) bool { return slices.Contains(s.to.vpcs, p.Network) }):
 			return true
@@ -135,6 +139,7 @@ func (s *search) run(ctx context.Context) (Outcome, error) {
 	for _, from := range s.candidates(&s.from, src, false) {
 		for _, to := range destinations {
 			h.Src, h.Dst = from.addr, to.addr
+			// What a middlebox instance does is unknown, so try both kinds. The Tracer reads s.guest.
 			for _, s.guest = range []Guest{Forwards, Masquerades} {
 				o := s.attempt(Packet{from.iface, h})
 				if err := cmp.Or(s.readErr, ctx.Err()); err != nil || o.Found {
@@ -171,6 +176,7 @@ func (s *search) attempt(p Packet) Outcome {
 	case !s.passesFilters(f):
 		f.End, f.Code = Dropped, Filtered
 	}
+	// UDP needs no return path.
 	if r.Forward.End == Dropped || p.Protocol == netfw.UDP {
 		r.Return = Path{}
 	}
@@ -207,6 +213,7 @@ func (s *search) warning(r *Result) string {
 	var all []string
 	for k, hop := range r.Forward.Hops {
 		switch kind, _ := ids.KindOf(hop.Owner); {
+		// The hop is not an interface.
 		case hop.ID != hop.Interface || hop.ID == "":
 		case hop.Owner == "":
 			all = append(all, hop.ID+" is not attached to an instance.")

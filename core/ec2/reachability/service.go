@@ -169,6 +169,7 @@ func (s *Service) TagRow(v kv.View, account, id string) (key []byte, mine bool, 
 	if kind != ids.InsightsPath && kind != ids.InsightsAnalysis {
 		return nil, false, nil
 	}
+	// Queries and analyses share a key prefix, so this finds either.
 	if _, err = v.Get(queries.Key(account, id)); errors.Is(err, kv.ErrNotFound) {
 		err = ids.NotFound(kind, id)
 	}

@@ -79,6 +79,7 @@ func (s *Service) terminal(
 	case ids.InternetGateway:
 		for _, g := range nets.Gateways() {
 			if g.ID == id {
+				// The list is empty if the gateway is detached.
 				t.vpcs, found = strings.Fields(g.VPC), true
 			}
 		}
@@ -127,6 +128,7 @@ func (s *search) candidates(t *terminal, given netip.Addr, public bool) (all []c
 		for _, a := range n.Addresses {
 			switch {
 			case given.IsValid() && given != a.Private && given != a.Public:
+			// Only a destination is tried at a given public address. A source sends from the private one.
 			case a.Public.IsValid() && (public || given == a.Public && t == &s.to):
 				all = append(all, candidate{n.ID, a.Public})
 			default:
@@ -194,6 +196,7 @@ func (s *search) addressesBehind(t *terminal) (all []netip.Addr) {
 			blocks = append(blocks, r.Destination)
 		}
 	}
+	// The outcome can change only where a block begins or ends.
 	for _, b := range blocks {
 		all = append(all, b.Masked().Addr(), after(b))
 	}

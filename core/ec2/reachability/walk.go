@@ -51,6 +51,7 @@ func (t *Tracer) Trace(p Packet) Result {
 // trace traces a packet from its first step. The reply must end at the origin, and at the component id if given.
 func (t *Tracer) trace(h Header, origin End, id string, first func(*walk)) (r Result) {
 	if !h.hasPorts() {
+		// Use a placeholder port, because an empty set means that no packet passes.
 		h.SrcPorts, h.DstPorts = Port(0), Port(0)
 	}
 	w := &walk{Tracer: t, header: h, forwarded: map[packetAt]bool{}, tracked: map[packetAt]bool{},
@@ -71,6 +72,7 @@ func (t *Tracer) trace(h Header, origin End, id string, first func(*walk)) (r Re
 	w.header = Header{got.Protocol, got.Dst, got.Src, got.DstPorts, got.SrcPorts, replyType, got.ICMPCode}
 	w.path, w.reply, w.forwarded = Path{}, true, map[packetAt]bool{}
 	w.respond()
+	// The reply must reach the sender, with the original addresses swapped.
 	if p := &w.path; p.End != Dropped &&
 		(p.End != origin || id != "" && p.Last.ID != id || w.header.Src != h.Dst || w.header.Dst != h.Src) {
 		p.misrouted()
@@ -116,6 +118,8 @@ func (w *walk) send(n *nic) {
 		w.drop(BadState, hop)
 	case foreign && !n.AnySource:
 		w.drop(SourceDestCheck, hop)
+	// Even with the source check off, only a guest that is a route target may send from another internal address,
+	// except in replies.
 	case foreign && !w.isReplyAt(n) && n.vpc.trusts(w.header.Src) && (n.NATGateway || !n.vpc.nextHops[n.ID]):
 		w.drop(NotItsAddress, hop)
 	default:
@@ -162,6 +166,7 @@ func (w *walk) route(n *nic) {
 	case kind == netfw.PeeredNetwork:
 		w.pass(hop)
 		w.toPeering(n, gateway)
+	// The remaining valid target is a running interface with an address of dst's family.
 	case kind != netfw.NextHop || !w.runs(next) || !next.first(dst).IsValid():
 		w.drop(BadRoute, hop)
 	case !next.AnySource:
@@ -197,6 +202,7 @@ func (w *walk) receive(n *nic) {
 	w.tracked[w.packetAt(n)] = true
 	guest, h := Receives, &w.header
 	if n.NATGateway {
+		// For a NAT gateway, n.Instance is the gateway's id.
 		guest, hop.ID = Masquerades, n.Instance
 	} else if w.cfg.Guest != nil {
 		guest = w.cfg.Guest(n.ID)
@@ -205,6 +211,7 @@ func (w *walk) receive(n *nic) {
 	switch {
 	case w.forwarded[w.packetAt(n)] || len(w.forwarded) > maxForwards:
 		w.drop(NoPath, hop)
+	// Undo the source NAT of the forward path.
 	case w.reply && translated:
 		w.forwarded[w.packetAt(n)] = true
 		h.Dst = original.Src
@@ -287,6 +294,7 @@ func (w *walk) toInternet(n *nic, gateway Hop) {
 			h.Src = n.public(h.Src)
 		}
 		w.pass(gateway)
+		// A public address of a readable VPC leads back into the region.
 		if w.vpc(w.vpcAt(h.Dst)) != nil {
 			w.fromInternet()
 		} else {
@@ -312,6 +320,7 @@ func (w *walk) fromInternet() {
 		gateway.ID = back.ID
 	}
 	switch {
+	// A connection from the internet must not claim an internal source address.
 	case !w.reply && v.trusts(h.Src) && (h.Src.Is4() || dataplane.Block(v.Network.CIDRs, h.Src).IsValid()):
 		w.drop(SpoofedAtInternet, gateway)
 	case gateway.ID == "" && !w.isReplyAt(n):
@@ -330,6 +339,7 @@ func (w *walk) fromInternet() {
 // that would reach S3 in AWS.
 func (w *walk) toEndpoint(n *nic, table Hop) {
 	exits, h := n.routes().Exits(), &w.header
+	// by is the way out, in order of preference: gateway endpoint, internet gateway, NAT gateway, interface endpoint.
 	by := Hop{ID: exits.Endpoint, VPC: table.VPC, Egress: true}
 	if n.public(h.Src).IsValid() {
 		by.ID = cmp.Or(by.ID, n.internetGateway())

@@ -113,6 +113,7 @@ func (s *Bucket) dropUploads(ctx context.Context, alone bool, now kv.Time) error
 				return fmt.Errorf("interrupted machine image upload: %w", err)
 			}
 		}
+		// In a cluster, skipped uploads would be listed again, so stop after one page.
 		if !page.Truncated || !alone {
 			return nil
 		}

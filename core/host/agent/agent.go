@@ -93,6 +93,7 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 		return nil, errors.Join(fmt.Errorf("agent: %w", err), a.Close())
 	}
 	counters, _ := driver.(usage.Counters)
+	// Collect starts metric collection now, and returns the function that stops it when the agent closes.
 	context.AfterFunc(a.lifetime, cfg.Recorder.Collect(a.whileOpen(usage.New(usage.Config{
 		Host: cfg.Host, Snapshot: a.inventory.Snapshot, Stats: cfg.Hypervisor.Stats, Counters: counters,
 		InterfacesOf: cfg.Network.Hosts.InterfacesOf, Gateways: cfg.Network.Hosts.NATGateways,
@@ -255,6 +256,7 @@ func (a *Agent) start(ctx context.Context) error {
 	// One subscription serves all controllers, because on a compute-only node each subscription is work for another
 	// node.
 	sub := kv.Subscription{Store: a.cfg.Store, Logger: a.log, List: a.adopt, Apply: a.enqueueChanged}
+	// A compute-only node replicates only a share of the rows.
 	if kv.ShareOf(a.cfg.Store) != nil {
 		sub.Prefix = records.InstancePrefix // this watch survives reconnects and covers all rows replicated here
 		if err := a.watchGaps(ctx); err != nil {
@@ -298,6 +300,7 @@ func (a *Agent) ShutDownGuests(ctx context.Context) error {
 // Close cancels the work that is under way and waits until it has ended. The VMs and their network are left unchanged.
 func (a *Agent) Close() error {
 	a.stop()
+	// Wait for calls from other hosts and for metric collection.
 	a.serving.Lock()
 	defer a.serving.Unlock()
 	a.work.Wait()

@@ -62,6 +62,7 @@ func (a *Agent) checkGuest(ctx context.Context, g connect.Guest) error {
 			"to. Real guests need a server that runs as root with --hypervisor libvirt.", g.Instance)
 	}
 	i, err := a.cfg.Hosting.InstanceOn(ctx, a.cfg.Host, g.Instance)
+	// A different Boot means that g refers to another start of the instance.
 	if err != nil || i == nil || i.Account != g.Account || i.Boot != g.Boot {
 		return notReachable(err, "The instance '%s' is not on its host at the moment.", g.Instance)
 	}

@@ -65,6 +65,7 @@ func (a *Agent) watchGaps(ctx context.Context) error {
 	if err := sub.Start(ctx); err != nil {
 		return err
 	}
+	// Start has made the initial listing, so any further call of List signals a gap.
 	sub.List = func(context.Context) error {
 		a.balancers.EnqueueAll(true)
 		a.missed.Store(true)
@@ -105,6 +106,7 @@ func (a *Agent) enqueueAll(ctx context.Context, urgent bool) error {
 		for ; len(vms) > 0 && vms[0].Name < i.ID; vms = vms[1:] {
 			a.enqueueVM(vms[0].Name, urgent)
 		}
+		// A settled instance whose VM is running needs no work.
 		if i.Settled && len(vms) > 0 && vms[0].Name == i.ID && vms[0].State == hypervisor.StateRunning {
 			vms = vms[1:]
 		} else {

@@ -108,6 +108,7 @@ func (k *leaseFence) extend(ctx context.Context, deadline time.Duration) error {
 // EnsureFenced fences the emulator of an instance if it needs fencing, and only then records that in the metadata
 // store.
 func (k *leaseFence) EnsureFenced(ctx context.Context, i *records.Instance) error {
+	// A host that has never held a lease, such as a standalone node, has no deadline to enforce.
 	if !k.leased.Load() && !i.Fenced {
 		return nil
 	}

@@ -85,6 +85,7 @@ func setAddresses(cfg *Config, h *records.Host) {
 		cfg.Logger.Warn("cannot read the host's addresses, so guests on other hosts can reach them",
 			"err", err)
 	}
+	// NoIPv6 ends up true only for a possible relay that has no IPv6 address.
 	h.NoIPv6 = h.CanRelay
 	for _, f := range found {
 		subnet, _ := netip.ParsePrefix(f.String())

@@ -36,6 +36,7 @@ func (l *hostLease) acquire(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// A standalone host needs no lease unless its record already has one.
 	if h.Lease == 0 && kv.Standalone(l.cfg.Store) {
 		return nil
 	}
@@ -72,6 +73,7 @@ func (l *hostLease) run(ctx context.Context) {
 func (l *hostLease) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, l.cfg.Lease/3)
 	defer cancel()
+	// Compute the deadline before the commit, so that guests stop no later than the cluster sees the lease expire.
 	deadline := fence.Now() + l.cfg.Lease
 	// Do not shorten the lease until this process has set the fence deadline. An earlier process may have set a later
 	// one.

@@ -46,6 +46,7 @@ func (a *Agent) serve(c *peer.Conn, request []byte, f handler) error {
 	}
 	ctx, cancel := context.WithCancel(a.lifetime)
 	defer cancel()
+	// A zero timeout interrupts blocked I/O on the connection.
 	defer context.AfterFunc(ctx, func() { c.Expect(0) })()
 	return f(ctx, cancel, c, request)
 }

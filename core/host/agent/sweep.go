@@ -40,6 +40,7 @@ func (a *Agent) newSweeper() *controller.Controller[controller.Singleton] {
 		},
 		Reconcile: func(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
 			var err error
+			// watchGaps sets missed after a gap in the commit stream.
 			if a.missed.Swap(false) {
 				if err = a.images.EnqueueAll(ctx, true); err != nil {
 					a.missed.Store(true)

@@ -117,6 +117,7 @@ func (g *Guard) Commit(ctx context.Context, host string, s kv.Shard, b *kv.Batch
 	if err := b.Validate(); err != nil {
 		return err
 	}
+	// An approval based on the local replica is final. A refusal is checked again with a consistent read.
 	if err := c.pace(b.Len()); err != nil || c.checkBatch(b) == nil {
 		return c.logRefusal(err)
 	}

@@ -125,6 +125,7 @@ func (c *call) mayRead(key []byte) (bool, error) {
 
 func (c *call) checkScan(o kv.ScanOptions) error {
 	ok, span, err := c.declared(o.Lower)
+	// The whole range must lie within the prefix that the host may scan.
 	if !ok || span == 0 || len(o.Upper) == 0 || bytes.Compare(o.Upper, keys.PrefixEnd(o.Lower[:span])) > 0 {
 		return cmp.Or(err, refuse("scan from", o.Lower))
 	}

@@ -62,6 +62,7 @@ func (c *call) checkBatch(b *kv.Batch) error {
 			return err
 		case !ok && hasPrefix(cond.Key, network.RowPrefix): // the row may just have left the host's share
 			return conflict(b, n)
+		// A value condition could be used to guess the redacted fields of a row.
 		case !ok || cond.Kind == kv.CondValue:
 			return refuse("test", cond.Key)
 		}
@@ -74,6 +75,7 @@ func (c *call) checkBatch(b *kv.Batch) error {
 		}
 		rule := c.writable[at]
 		rest := string(op.Key[len(rule.prefix):])
+		// Target health rows are not MessagePack, and their rule validates them.
 		if op.Kind == kv.OpPut && rule.prefix != balancer.ObservedRowPrefix && !isComplete(op.Value) ||
 			!rule.allows(w, op, rest) || w.err != nil {
 			return cmp.Or(w.err, refuse("make this change to", op.Key))
@@ -170,6 +172,7 @@ func putsExactly[T any, P record[T]](op kv.Op, want P) bool {
 		return op.Kind == kv.OpPut
 	}
 	got := P(new(T)) // an empty list may be encoded or left out
+	// The first byte of a value is its schema version.
 	return len(op.Value) <= len(encoded)+maxPadding && records.Schema.Decode(op.Value, got) == nil &&
 		bytes.Equal(records.Schema.Encode(got), encoded) && hasDistinctFields(op.Value[1:])
 }

@@ -34,6 +34,7 @@ func (w *write) decodeHolder(data []byte) (owner string, others []string, ok boo
 		return "", nil, false
 	}
 	fields, rest, err := msgp.ReadMapStrIntfBytes(body, nil)
+	// "i" is the owner's id, and "h" lists the claiming hosts.
 	owner, ok = fields["i"].(string)
 	hosts, isList := fields["h"].([]any)
 	for _, h := range hosts {
@@ -43,6 +44,7 @@ func (w *write) decodeHolder(data []byte) (owner string, others []string, ok boo
 			others = append(others, host)
 		}
 	}
+	// Reject trailing bytes, a repeated claim by this host, and any other field.
 	return owner, others, ok && err == nil && len(rest) == 0 && len(hosts) <= len(others)+1 &&
 		(len(fields) == 1 || isList && len(fields) == 2)
 }
@@ -82,6 +84,7 @@ func (w *write) targetHealth(op kv.Op, rest string) bool {
 	var f network.Frontend
 	key := []byte(balancer.GroupRowPrefix + rest)
 	v, err := w.Get(key)
+	// Follow the target group (JSON after a version byte) to its load balancer, which must be placed on this host.
 	return op.Kind == kv.OpPut && w.unchanged(key, v, err) && len(v.Data) > 0 &&
 		w.holds(true, json.Unmarshal(v.Data[1:], &group)) &&
 		w.load([]byte(network.FrontendRowPrefix+group.Balancer), &f) && slices.Contains(f.Hosts(), w.host) &&

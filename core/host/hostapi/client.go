@@ -32,6 +32,7 @@ func (c *Client) report(ctx context.Context, of subject, r *Report) (out Outcome
 	r.Text = clip(r.Text)
 	r.Observation.Text = clip(r.Observation.Text)
 	for range controlstore.MaxAttempts {
+		// Some kinds of report depend on no single row.
 		if row != nil {
 			v, err := c.Store.Get(kv.AllowStale(ctx, true), kv.Control, row)
 			if records.IgnoreNotFound(err) != nil {
@@ -40,6 +41,7 @@ func (c *Client) report(ctx context.Context, of subject, r *Report) (out Outcome
 			r.Revision = v.Revision
 		}
 		out, err = result(reportCall().Call(ctx, c.Call, r))
+		// Make this host's later reads include the report's commit.
 		c.Store.Delegated(out.Index, true)
 		if !errors.Is(err, cluster.ErrOutdated) {
 			break
@@ -72,6 +74,7 @@ func (c *Client) upload(ctx context.Context, r *Transfer) (Outcome, error) {
 }
 
 // Get implements imagecache.Objects.
+// The first response has the size of the file in Number.
 func (c *Client) Get(ctx context.Context, key string) (body io.ReadCloser, size int64, err error) {
 	first, err := c.read(ctx, readFile, key, 0)
 	if err != nil {

@@ -54,6 +54,7 @@ type grant struct {
 }
 
 func (s *Server) read(ctx context.Context, host string, r *Transfer) (out Outcome, err error) {
+	// Number is a byte offset for a file, and a block index for a snapshot.
 	if r.Number < 0 || r.ID == "" {
 		return out, malformed(r.Kind)
 	}
@@ -171,6 +172,7 @@ func (s *Server) upload(ctx context.Context, host string, r *Transfer) (out Outc
 	switch {
 	case r.Kind == uploadBegin:
 		_, out.Flag, err = c.Snapshots.BeginUpload(ctx, p.ID)
+	// Text names the parent of an incremental snapshot, which may only be the volume's last snapshot.
 	case r.Kind == uploadStart && (r.Text == "" || r.Text == d.LastSnapshot.Snapshot):
 		out.Flag, err = c.Chunks.Start(ctx, p.ID, r.Text)
 	case r.Kind == uploadWrite:

@@ -24,6 +24,7 @@ type Hosting struct {
 // onInstance sends a report on an instance. Afterwards the host's network includes the interfaces that have changed.
 func (h Hosting) onInstance(ctx context.Context, r *Report) error {
 	out, err := h.Client.report(ctx, anInstance, r)
+	// The instance has left this host, so the report no longer matters.
 	if errors.Is(err, errNotOwn) {
 		return nil
 	} else if err != nil {
@@ -106,6 +107,7 @@ func (h Hosting) ReportStatus(ctx context.Context, reports []hosting.StatusRepor
 // PlaceVolume forwards the call to a storage node. Hosts check their mirrors often, so it calls a node only if the
 // placement would change.
 func (h Hosting) PlaceVolume(ctx context.Context, seen *records.Volume) (*records.Volume, error) {
+	// The dry run succeeds only if there is nothing to commit.
 	if d, err := h.Service.PlaceVolume(kv.WithDryRun(ctx), seen); err == nil {
 		return d, nil
 	}
@@ -186,6 +188,7 @@ func (h Hosting) VolumesFrozen(ctx context.Context, _, account string, layers ma
 	if len(layers) == 0 {
 		return nil
 	}
+	// A report has one subject, so the first volume stands for the group.
 	first := slices.Min(slices.Collect(maps.Keys(layers)))
 	_, err := h.Client.report(ctx, aVolume, &Report{
 		Kind: kindFrozen, Account: account, ID: first, Layers: layers, Flag: quiesced,

@@ -89,6 +89,7 @@ func instanceKinds(c *controlplane.Services) map[string]reportKind {
 		}),
 		kindAttachment: on(func(ctx context.Context, i *records.Instance, r *Report) error {
 			now, _, err := records.GetInstance(c.Records.Latest(ctx), i.Account, i.ID)
+			// The host was authorized only for the instance, so ignore a volume that is not attached to it.
 			if err != nil || now.Attachment(r.Disk.Volume) == nil {
 				return records.IgnoreNotFound(err)
 			}
@@ -246,11 +247,13 @@ func imageKinds(c *controlplane.Services) map[string]reportKind {
 			return c.Snapshots.FastRestoreEnabled(ctx, f)
 		}},
 		kindRestoreOff: {aFastRestore, func(ctx context.Context, _ string, r *Report, _ *Outcome) error {
+			// Text holds the zone.
 			_, err := c.Snapshots.SetFastRestore(ctx, r.Account, r.ID, r.Text, false)
 			return err
 		}},
 		kindWarmed: {anImage, func(ctx context.Context, _ string, r *Report, _ *Outcome) error {
 			img, _, err := records.GetImage(c.Records.Latest(ctx), r.ID)
+			// Text is the problem, or empty on success. Ignore reports that would change nothing.
 			if err != nil || img.FastLaunch == nil || img.FastLaunch.State == records.FastFailed ||
 				img.FastLaunch.State == records.FastEnabled && r.Text == "" {
 				return records.IgnoreNotFound(err)

@@ -100,6 +100,7 @@ func (s *Server) report(ctx context.Context, host string, r *Report) (out Outcom
 		return out, err
 	}
 	defer s.reporting.Release(1)
+	// Commits under d.Context require the revision that the host has read, and leave their index in d.Index.
 	d := &cluster.Delegation{Row: kind.subject.row(host, r), Revision: r.Revision}
 	if err := s.checkSubject(ctx, host, kind.subject, r, d.Row); err != nil {
 		return out, err

@@ -54,9 +54,11 @@ func (s Snapshots) UploadProgress(ctx context.Context, id string) func(percent i
 // FinishUpload forwards the call to a storage node.
 func (s Snapshots) FinishUpload(ctx context.Context, id string, err error) error {
 	switch problem := snapshot.UploadProblem(err); {
+	// ErrSealed means that an earlier attempt has already stored all blocks.
 	case err == nil, errors.Is(err, chunk.ErrSealed):
 		_, err = s.step(ctx, &Transfer{Kind: uploadFinish, ID: id})
 	case errors.Is(err, snapshot.ErrEnded):
+		// The snapshot is no longer pending. Make this host's next reads see that.
 		s.Client.Store.Delegated(0, false)
 		return nil
 	case problem != "":

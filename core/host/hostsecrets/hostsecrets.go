@@ -136,6 +136,7 @@ func (s Server) sign(ctx context.Context, host string, r *request) (response, er
 
 // perform returns the requested secret if the calling host is entitled to it.
 func (s Server) perform(ctx context.Context, host string, r *request) (out response, err error) {
+	// The context is the authenticated data of the ciphertext, so a host cannot misstate whose secret it is.
 	context := string(r.Context)
 	instance, isUserData := strings.CutPrefix(context, records.UserDataContext(""))
 	switch {

@@ -51,6 +51,7 @@ func (s *Service) planKey(b *kv.Batch, account, user, id string, secret Secret) 
 // keyUnused returns a check for [Service.update] that fails if another account has the access key id.
 func (c *cache) keyUnused(id, account string) func() error {
 	return func() error {
+		// k is zero if the key does not exist. planKey catches a duplicate within the account.
 		if k, err := c.key(id); err != nil || k.ID == "" || k.Account == account {
 			return err
 		}
@@ -103,6 +104,7 @@ func (s *Service) DeleteAccessKey(ctx context.Context, id string) error {
 		u.Keys = slices.DeleteFunc(u.Keys, func(k string) bool { return k == id })
 		putRecord(b, u)
 		deleteKey(b, id)
+		// The last argument refuses the change if the account is replicated from another region.
 		return nil
 	}, s.requireHomeRegion(key.Account))
 }

@@ -36,6 +36,7 @@ func (s *Service) CreateAccount(ctx context.Context, name, email, role string) (
 		if err == nil {
 			err = s.planEntity(b, h, Options{}, &roleRecord{Trust: []byte(trust), MaxSession: DefaultSession})
 		}
+		// An ARN without a document attaches a managed policy.
 		putPolicy(b, h, "arn:aws:iam::aws:policy/AdministratorAccess", nil)
 		return err
 	}, s.cache.checkAccountQuota, func() error {
@@ -128,6 +129,7 @@ func (s *Service) Owner(_ context.Context, a Account) (u User, err error) {
 			u.Account = a
 		}
 	}
+	// If the account is not in memory, find its root through the index and read only that row.
 	if !s.cache.ifCovered(a.ID, look) {
 		var names []string
 		if names, err = s.cache.indexed(term("owner", a.ID)); err == nil && len(names) > 0 {

@@ -75,6 +75,7 @@ func (si *SessionIssuer) issueForRole(
 	if from := a.Principal.session; from != nil {
 		ses.SignIn, ses.MFA, ses.Via = from.SignIn, from.MFA, from.Via
 	}
+	// Via lists the other accounts that this chain of roles has passed through.
 	if caller := a.Principal.AccountID; caller != "" && caller != r.Account && !slices.Contains(ses.Via, caller) {
 		ses.Via = append(slices.Clip(ses.Via), caller)
 	}
@@ -133,6 +134,7 @@ func (si *SessionIssuer) checkTrusted(a *AssumeRole, action string, outsider *po
 	keys["sts:rolesessionname"] = []string{a.Session}
 	AddResourceTags(keys, r.Tags)
 	for _, action := range actions {
+		// Named ties the ARNs in the trust policy to the entities that had them when it was written.
 		err := si.iam.decide(&Request{
 			Principal: a.Principal, Action: action, Resource: a.Role, ResourceAccount: account, Context: keys,
 			Policy: r.doc, Named: r.Named, PolicyRequired: true,

@@ -33,6 +33,7 @@ func (s *Service) AttachPolicy(ctx context.Context, h Holder, arn string) error 
 		if have := d.attached(h); len(have) >= MaxAttachedPolicies && !slices.Contains(have, arn) {
 			return overQuota("PoliciesPer"+h.Kind.Title(), MaxAttachedPolicies)
 		}
+		// An attachment is a policy row without a document. The write is discarded if a check below fails.
 		putPolicy(b, h, arn, nil)
 		return cmp.Or(checkNotOwner(r), s.checkAttachable(h.Account, arn), checkNotReserved(h, arn))
 	})

@@ -22,6 +22,7 @@ func authority() []table.AuthorityRows {
 			return table.GrantsAccess(!k.Off, "iam:access-key/"+id, "signs requests as "+k.User)
 		}),
 		table.AuthorityOf(kinds[KindRole].row, schema, func(_ string, r *roleRecord) []table.Authority {
+			// Service-linked roles are left out, because only their service can assume them.
 			return table.GrantsAccess(r.Service == "", "iam:role/"+r.Name, "has the trust policy "+string(r.Trust))
 		}),
 		table.AuthorityOf(kinds[KindProvider].row, schema, func(_ string, p *providerRecord) []table.Authority {

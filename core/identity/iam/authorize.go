@@ -117,9 +117,11 @@ func (e *evaluation) decide() error {
 	if e.err != nil {
 		return e.err
 	}
+	// An empty principal is denied, rather than treated as anonymous.
 	if q := &e.query.Principal; q.AccountID == "" && !q.Anonymous && !q.ByName && q.Service == "" {
 		return e.denied(policy.ImplicitDeny, policy.IdentityBased)
 	}
+	// A confined sign-in lacks the MFA that the operator demands, and may only enrol a device.
 	if e.Principal.confined != unconfined && !e.admitEnrolment() {
 		return e.denied(policy.ExplicitDeny, demandForMFA)
 	}
@@ -139,6 +141,7 @@ func (e *evaluation) decide() error {
 		if !e.pickNext() {
 			return refusal
 		}
+		// Allow every value of one key plus spareDecisions, but not the product of several keys.
 		if most = max(most, spareDecisions+e.picks[len(e.picks)-1].values); n >= most {
 			return e.tooManyCombinations()
 		}
@@ -151,6 +154,7 @@ func (s *Service) policiesOf(p *Principal) (docs policy.Documents, err error) {
 	if p.Root || p.entity == nil {
 		return docs, nil
 	}
+	// Use the policies cached with the session, if they are still current.
 	if r := s.resolved(p.session); r != nil {
 		return r.docs, nil
 	}

@@ -120,6 +120,7 @@ func (a *AddedPolicies) Delete(ctx context.Context, name string) error {
 		}
 		return nil
 	}, func() (err error) {
+		// This check runs before the function above, and fills users for it.
 		users, err = s.cache.search(func(d *directory, a accountRecord) bool {
 			return len(d.holders[attachment{a.ID, arn}])+len(d.bounded[attachment{a.ID, arn}]) > 0
 		}, term("uses", arn))
@@ -154,6 +155,7 @@ func (d *directory) putAWSPolicy(name string, value []byte) error {
 func (d *directory) removeAWSPolicy(name string) {
 	for at, holders := range d.holders {
 		if strings.HasSuffix(at.arn, "/"+name) {
+			// The policy lists of these entities must be rebuilt.
 			maps.Copy(d.stale, holders)
 		}
 	}

@@ -104,6 +104,7 @@ func (s *Service) withinBudget(r *Request, decide func(limit int) (steps int)) e
 	if rest < 0 {
 		return overBudget(r)
 	}
+	// Charge at most rest+1, which is enough to exhaust the budget.
 	steps := max(0, min(decide(freeSteps+rest)-freeSteps, rest+1))
 	s.costlySteps.Add(int64(steps))
 	if !b.Spend(steps) {

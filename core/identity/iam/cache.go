@@ -95,6 +95,7 @@ func (c *cache) loadAndLock(account string) (*directory, error) {
 		if err != nil {
 			return nil, unreadable(err)
 		}
+		// Load pins the account, so that it is not evicted before the read lock is taken.
 		defer r.Unpin()
 	}
 	return c.dir, nil
@@ -125,6 +126,7 @@ func (c *cache) readAccount(ctx context.Context, d *directory, account string) (
 	if err != nil {
 		return nil, err
 	}
+	// The merge first applies the commits missed during the read. Await ensures that d is not older than part.
 	return func(r *resident, missed []kv.Event) (int, error) {
 		for _, ev := range missed {
 			if err := part.apply(ev); err != nil {
@@ -142,6 +144,7 @@ func (c *cache) readAccount(ctx context.Context, d *directory, account string) (
 func (c *cache) drop(d *directory, r *resident) {
 	d.drop(r)
 	c.generation.Add(1) // so that sessions release the evicted entries
+	// Last-used times of evicted accounts pile up in unsaved until they are flushed.
 	if len(d.unsaved) >= maxUnsaved/2 {
 		select {
 		case c.saveSoon <- struct{}{}:

@@ -29,6 +29,7 @@ func (s *Service) SetClosed(ctx context.Context, id string, closed bool) error {
 			a.Closed = cmp.Or(a.Closed, time.Now().Unix())
 		}
 		b.Put(accountRow(id), schema.Encode(&a))
+		// record comes from the function below, which update runs first.
 		return record.Enter(b, state)
 	}, func() (err error) {
 		record, err = closure.Read(ctx, s.store, id)
@@ -75,6 +76,7 @@ func (s *Service) removeEntities(ctx context.Context, account string) (done bool
 			d, left := s.cache.dir, entitiesPerCommit
 			for _, kind := range []Kind{KindUser, KindRole} {
 				for _, r := range d.entities[scope{kind, account}] {
+					// A negative left means that entities remain for another commit.
 					if left--; left < 0 {
 						break
 					}

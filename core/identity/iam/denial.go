@@ -77,6 +77,7 @@ func (d *Denial) refusal() string {
 func (e *evaluation) denied(decision policy.Decision, by policy.Type) error {
 	q := &e.query.Principal
 	foreign := e.refusedByOtherAccount()
+	// Explain evaluates the conditions again, which records their keys in e.seen.
 	e.seen = map[string][]string{}
 	all := e.docs.Explain(&e.query)
 	slices.SortStableFunc(all, func(a, b policy.Match) int {
@@ -111,6 +112,7 @@ func (e *evaluation) refusedByOtherAccount() bool {
 		return false
 	}
 	decision := e.Policy.Evaluate(&e.query)
+	// Either its policy denies explicitly, or it owns the resource and grants no access by policy or ACL.
 	return otherPolicy && decision == policy.ExplicitDeny ||
 		other(e.ResourceAccount) && decision != policy.Allowed && !e.Granted
 }

@@ -135,6 +135,7 @@ func find[R record](d *directory, h Holder) (r R, err error) {
 
 // splitRow returns the prefix of a row and the rest. For the row of an entity, h names it.
 func splitRow(row []byte) (prefix, rest string, h Holder) {
+	// All prefixes have the same length. An entity's key continues with a 12-digit account and the name.
 	n := min(len(row), len(rowAccount))
 	prefix, rest = string(row[:n]), string(row[n:])
 	for k := range kinds {
@@ -216,6 +217,7 @@ func (d *directory) remove(row []byte) {
 			d.stale[h] = true
 		}
 	default:
+		// After a rename the ID still exists, and keeps its last-used time.
 		if r := d.unlink(h); r != nil && d.byID[r.common().ID] == nil {
 			delete(d.usage, r.common().ID)
 		}
@@ -238,9 +240,11 @@ func (d *directory) putEntity(h Holder, value []byte) error {
 	d.link(r)
 	switch r := r.(type) {
 	case *userRecord:
+		// OldTags holds the tags of a row in the older format.
 		r.Tags, r.OldTags = append(r.Tags, r.OldTags...), nil
 		err = d.refresh(r.Keys...)
 	case *roleRecord:
+		// usageOf creates the role's last-used entry.
 		d.usageOf(r.ID)
 		r.doc, err = parseStored(r.arn, r.Trust, policy.Trust)
 	case *managedRecord:
@@ -291,6 +295,7 @@ func (d *directory) unlink(h Holder) record {
 
 // holderOf parses the key of a policy's row, without the prefix.
 func holderOf(rest string) (h Holder, name string, ok bool) {
+	// The layout is a 12-digit account, one digit for the kind, the holder's name, NUL and the policy's name.
 	if len(rest) < 13 {
 		return h, "", false
 	}
@@ -389,6 +394,7 @@ func (d *directory) refresh(ids ...string) error {
 			continue
 		}
 		var secret Secret
+		// A host without the master key cannot decrypt the secret.
 		if !d.sealer.Keyless() {
 			var err error
 			if secret, err = d.sealer.Open(rowKey+id, k.Sealed); err != nil {

@@ -225,6 +225,7 @@ func list[R record, V any](s *Service, k Kind, account string, view func(*direct
 		return all, err
 	}
 	accounts, err := s.cache.accountIDs("", math.MaxInt)
+	// The loop assigns account, which collect reads.
 	for _, account = range accounts {
 		if s.cache.ifCovered(account, collect) {
 			continue
@@ -283,6 +284,7 @@ func changeAny[R record](
 		if err != nil {
 			return err
 		}
+		// AWS managed policies are read-only.
 		if r.common().Account == awsAccount {
 			return h.Kind.NotFound(h.Name)
 		}
@@ -313,6 +315,7 @@ func (s *Service) planEntity(b *kv.Batch, h Holder, o Options, r record) error {
 		s.checkBoundary(r.common())); err != nil {
 		return err
 	}
+	// folded omits the root user, which does not count toward the quota.
 	if len(d.folded[scope{h.Kind, h.Account}]) >= h.Kind.Quota() {
 		return overQuota(strings.Replace(h.Kind.Title(), "Policy", "Policie", 1)+"sPerAccount", h.Kind.Quota())
 	}
@@ -388,6 +391,7 @@ func (s *Service) Rename(ctx context.Context, h Holder, name, path string) error
 // user or a role end at once.
 func (s *Service) Delete(ctx context.Context, h Holder) error {
 	return change(ctx, s, h, func(d *directory, b *kv.Batch, r record) error {
+		// The batch is discarded if a check below fails.
 		d.planDelete(b, r.common())
 		return cmp.Or(checkNotOwner(r), d.checkUnused(r), d.checkNoPolicies(r.common().holder()))
 	})

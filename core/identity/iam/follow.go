@@ -14,6 +14,7 @@ func (c *cache) open(ctx context.Context) (err error) {
 	c.rows, err = controlstore.LoadAndWatch(ctx, c.store, c.log, controlstore.Memory{
 		Prefix: rowPrefix, What: "accounts", Load: c.load, Apply: c.apply,
 	})
+	// Lookups need the index only if some accounts are not in memory.
 	if err == nil && !c.ifComplete(func(*directory) {}) {
 		if _, err = c.openIndex(ctx); err != nil {
 			c.close()

@@ -31,6 +31,7 @@ func (s *Service) ImportAccount(ctx context.Context, account string, export []by
 		changed = len(b.Ops)
 		return also(b)
 	}, func() (err error) {
+		// This check runs before the function above. Each attempt needs a fresh copy, because both modify next.
 		if next, err = theirs.identitiesOf(account); err != nil {
 			return err
 		}
@@ -89,6 +90,7 @@ func (s *Service) checkSameAccount(ctx context.Context, a *accountRecord) error 
 		return err
 	}
 	switch _, root := s.Root(); {
+	// Both ids must lead to the same local account, or to none. The server root's account is never replaced.
 	case holder.ID != own.ID, a.ID == root.Principal.AccountID:
 		return conflictf("This region has another account with the id or the canonical id of %s. Share a new account; "+
 			"docs/reference/regions.md explains how to move buckets to it.", a.ID)
@@ -104,6 +106,7 @@ func (s *Service) checkSameAccount(ctx context.Context, a *accountRecord) error 
 // region uses it. Clients need none of these to sign requests.
 func (s *Service) avoidTakenNames(ctx context.Context, account string, all identities) error {
 	a := all[rowAccount+account].(*accountRecord)
+	// findAccount returns its argument if no account has the alias.
 	if holder, err := s.cache.findAccount(a.Alias); err != nil {
 		return err
 	} else if holder != a.Alias && holder != account {
@@ -181,6 +184,7 @@ func (d *directory) planImport(b *kv.Batch, account string, next identities) err
 		if old[row] != nil && canonical(old[row]) == canonical(r) {
 			continue
 		}
+		// own is the local record, whose region-local fields are preserved.
 		var own any = new(d.accounts[account])
 		if entity, ok := r.(record); ok {
 			own = d.byID[entity.common().ID]

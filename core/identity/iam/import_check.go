@@ -40,6 +40,7 @@ func (s *Service) parseExport(account string, export []byte) (*directory, error)
 		if err == nil {
 			value, export, err = msgp.ReadBytesZC(rest)
 		}
+		// Rows must be in strictly ascending order, which also rules out duplicates.
 		if n == maxImportedRows {
 			return nil, overQuota("RecordsOfSharedAccount", maxImportedRows)
 		} else if err != nil || row <= last || len(row) > kv.MaxKeyLen || len(value) > maxImportedRow {
@@ -98,6 +99,7 @@ func (d *directory) decodeImported(account, row string, value []byte) (controlst
 		k := new(keyRecord)
 		err := schema.Decode(value, k)
 		return k, cmp.Or(err, require(k.ID == rest && k.Account == account), CheckAccessKeyID(k.ID),
+			// In an export, Sealed holds the plaintext.
 			CheckSecret(NewSecret(string(k.Sealed))))
 	case prefix == rowPolicy:
 		p := new(policyRecord)
@@ -114,6 +116,7 @@ func (d *directory) decodeImported(account, row string, value []byte) (controlst
 		return r, cmp.Or(err, require(e.holder() == h && unique && !regional(r)),
 			require(entityID.MatchString(e.ID) && strings.HasPrefix(e.ID, kinds[h.Kind].idPrefix)),
 			require(len(d.entities[scope{h.Kind, account}]) <= h.Kind.Quota()),
+			// With an empty directory, checkName checks only the syntax.
 			new(directory).checkName(e), checkTags(e.Tags, true))
 	}
 }
@@ -126,6 +129,7 @@ func (d *directory) referencesHold(r record) bool {
 		_, own := d.byARN[arn].(*managedRecord)
 		return own || strings.HasPrefix(arn, KindPolicy.ARN(awsAccount, "/", ""))
 	}
+	// all reports whether the names are distinct and each satisfies holds.
 	all := func(names []string, holds func(string) bool) bool {
 		return len(slices.Compact(slices.Sorted(slices.Values(names)))) == len(names) &&
 			!slices.ContainsFunc(names, func(name string) bool { return !holds(name) })

@@ -49,6 +49,7 @@ func (l *Live) Principal(ctx context.Context) (Principal, error) {
 		return c.Principal, nil
 	}
 	p, err := l.iam.sessionPrincipal(ses)
+	// A session also ends when the master key version that encrypted its token is retired.
 	if err != nil || l.iam.sealer.retired(ses.sealedBy, now) || ses.SignIn != nil && now.Unix() >= ses.SignIn.Ends {
 		return Principal{}, revoked(err)
 	}

@@ -68,6 +68,7 @@ func (s *Service) CreateManagedPolicy(
 		Description: description, Default: 1, Last: 1,
 		Versions: []versionRecord{{Number: 1, Document: document, Created: time.Now().Unix()}},
 	}
+	// A new policy has no attachments and is nobody's boundary, hence the zeros below.
 	err := s.create(ctx, Holder{KindPolicy, account, name}, o, p)
 	return p.public(0, 0), err
 }

@@ -41,6 +41,7 @@ func (m *MFADevices) Verify(ctx context.Context, who *Principal, code Code) erro
 	switch {
 	case code.Serial == "" || code.Token.IsZero():
 		return refuse("MultiFactorAuthentication failed, must provide both MFA serial number and one time pass code.")
+	// Roles and federated users have no user name, and no devices.
 	case who.entity == nil || who.UserName == "":
 		return refuse(notUsersDevice)
 	}
@@ -91,6 +92,7 @@ func (m *MFADevices) use(_ context.Context, account, userID string, code Code) e
 			u.BlockedUntil = now.Add(min(firstBlock<<min(u.WrongCodes-freeGuesses, 10), maxBlock)).Unix()
 		}
 		putRecord(b, u)
+		// A wrong code returns nil too, so that the failure count is committed.
 		return nil
 	})
 	if err == nil && accepted == nil {
@@ -110,6 +112,7 @@ func (m *MFADevices) accept(devices []*deviceRecord, code Secret, now time.Time)
 		}
 		// Also try without the recorded drift, because the device's clock may have been corrected since.
 		for _, around := range []int64{present, present + r.Drift} {
+			// Allow one time step of skew, but only steps after the last one used.
 			for step := max(around-1, r.Used+1); step <= around+1; step++ {
 				if shows(code, step) {
 					r = clone(r)

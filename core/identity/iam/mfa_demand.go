@@ -32,6 +32,7 @@ const (
 // confinement returns what a session of a user or a role may do.
 func (m Demand) confinement(d *directory, ses *session, parent record) confinement {
 	in := ses.SignIn
+	// Exempt are sessions without a sign-in, with MFA, from an identity provider, or in an account outside the demand.
 	if in == nil || ses.MFA != 0 || strings.HasPrefix(in.Entity, kinds[KindProvider].idPrefix) ||
 		m != DemandOfAll && (m != DemandOfOperator || in.Account != d.root.Account) {
 		return unconfined
@@ -55,6 +56,7 @@ func (e *evaluation) admitEnrolment() bool {
 	switch e.Action {
 	case "iam:CreateVirtualMFADevice", "iam:DeleteVirtualMFADevice":
 		e.docs.Granted = e.Resource == KindMFADevice.ARN(p.AccountID, "/", p.UserName)
+		// A device with another name can be created if policies allow it, but deleted only by the root.
 		return e.docs.Granted || p.Root || e.Action == "iam:CreateVirtualMFADevice"
 	case "iam:EnableMFADevice", "iam:ListMFADevices", "iam:GetUser":
 		e.docs.Granted = e.Resource == p.ARN

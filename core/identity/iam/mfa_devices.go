@@ -172,6 +172,7 @@ func (m *MFADevices) Reset(ctx context.Context, user Holder) (of Entity, serials
 		}
 		d.planDeleteDevices(b, u)
 		for id, in := range d.signIns[u.Account] {
+			// Match the user's sign-ins, its single-use grants, and whatever began with one of its access keys.
 			if strings.TrimPrefix(in.Holder, grantsOf) == u.ID || slices.Contains(u.Keys, in.Key) {
 				b.Delete(signInRow(u.Account, id))
 			}

@@ -59,6 +59,7 @@ func (s *Service) WithCurrentNames(document string, ids map[string]string) (stri
 	for arn, id := range ids {
 		r, err := s.cache.byARN(arn)
 		account, _ := SplitARN(arn)
+		// The ARN no longer names the same entity. Look for a renamed user by id.
 		if err == nil && (r == nil || r.common().ID != id) {
 			err = s.cache.peekListed(Holder{Kind: KindUser, Account: account}, term("user-id", id),
 				func(d *directory) { r = d.byID[id] })
@@ -85,6 +86,7 @@ func (p *Principal) namedIn(ids map[string]string) policy.Principal {
 		Anonymous: p.Anonymous, AccountID: p.AccountID, CanonicalID: p.CanonicalID, ARN: p.ARN,
 		Root: p.Root && !p.Anonymous, Service: p.Service, ByName: p.Service != "",
 	}
+	// own points to the field that holds the entity's ARN: RoleARN for a role session or a federated user.
 	e, own := p.entity, &q.ARN
 	if e == nil {
 		return q

@@ -87,6 +87,7 @@ func (o *Owners) Add(account string) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	// Use the first free slot. A third account is dropped.
 	if i := slices.Index(o.accounts[:], ""); i >= 0 && !slices.Contains(o.accounts[:], account) {
 		o.accounts[i] = account
 	}

@@ -63,6 +63,7 @@ func (s *Service) setLogin(ctx context.Context, user Holder, l Login) (r *loginR
 	done()
 	err = update(ctx, s, user, func(d *directory, u *userRecord) error {
 		switch {
+		// The hashes are salted with e.ID, so they do not fit a user that was recreated meanwhile.
 		case u.ID != e.ID, !l.Create && u.Login == nil:
 			return NoLoginProfile(u.Name)
 		case l.Create && u.Login != nil:
@@ -86,6 +87,7 @@ func (s *Service) setLogin(ctx context.Context, user Holder, l Login) (r *loginR
 				"Policy constraint violation with password reuse prevention during password change.")
 		}
 		r.Hashes, r.Changed = append([][]byte{hash}, r.Hashes[:min(len(r.Hashes), maxRemembered-1)]...), now
+		// update commits the modified user only if this returns nil.
 		return rules.check(l.Password.Reveal())
 	})
 	return r, err

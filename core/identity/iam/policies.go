@@ -138,6 +138,7 @@ func putPolicy(b *kv.Batch, h Holder, name string, document []byte) {
 // inline returns the inline policy with a name, ignoring case.
 func (d *directory) inline(h Holder, name string) (found heldPolicy, err error) {
 	for other, p := range d.policies[h] {
+		// An exact match wins over names that differ only in case.
 		if !isARN(other) && strings.EqualFold(other, name) && found.Name != name {
 			found = p
 		}

@@ -44,6 +44,7 @@ func (s *Service) Principal(_ context.Context, ref PrincipalRef) (Principal, err
 			return Principal{}, err
 		}
 		defer s.cache.RUnlock()
+		// A root's UserID is its account id, so a root is found by ARN.
 		if r := cmp.Or(d.byID[ref.UserID], d.byARN["arn:aws:iam::"+ref.UserID+":root"]); r != nil &&
 			(ref.AccountID == "" || r.common().Account == ref.AccountID) && d.accounts[ref.AccountID].Closed == 0 {
 			return d.principal(r), nil
@@ -119,6 +120,7 @@ func (s *Service) DeserializePrincipal(ctx context.Context, name string) (Princi
 
 func (s *Service) deserializePrincipal(ctx context.Context, name string) (Principal, error) {
 	switch {
+	// A session is stored as JSON. The default case is an access key id.
 	case strings.HasPrefix(name, "{"):
 		return s.Principal(ctx, PrincipalRef{Session: name})
 	case strings.Contains(name, ":"): // from an older release: the id of a role and the name of the session

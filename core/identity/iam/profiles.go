@@ -24,6 +24,7 @@ func (s *Service) InstanceProfile(_ context.Context, account, name string) (Inst
 	if err != nil {
 		return p, err
 	}
+	// updateNames shows renamed or deleted principals in the trust policy. It accepts a nil role.
 	return p, p.Role.updateNames(s)
 }
 

@@ -112,6 +112,7 @@ func (si *SessionIssuer) AssumeRoleWithWebIdentity(
 				}
 			})
 			if ok || unread != nil {
+				// Local permits private addresses, so it applies only in the operator's account.
 				p.Local = p.Local && account == root.Principal.AccountID
 				return p.Provider, ok
 			}
@@ -134,6 +135,7 @@ func (si *SessionIssuer) trustIdentity(
 	a *AssumeRole, p *Provider, id *oidc.Identity,
 ) (*roleRecord, map[string][]string, error) {
 	prefix := strings.ToLower(p.Name) + ":"
+	// The trust policy sees all of keys. Only kept stays with the session.
 	keys, kept := map[string][]string{}, map[string][]string{"aws:federatedprovider": {p.ARN}}
 	for claim, values := range id.Claims {
 		keys[prefix+claim] = values

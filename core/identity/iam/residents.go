@@ -34,6 +34,7 @@ func rowSize(row, value []byte) int { return len(row) + len(value) + 256 }
 
 // covers reports whether the directory has all rows of an account, which need not exist.
 func (d *directory) covers(account string) bool {
+	// A name that is no account id, such as "" or "aws", never needs loading.
 	return !d.partial || d.residents.Get(account) != nil || len(account) != accountLen
 }
 
@@ -80,6 +81,7 @@ func (d *directory) add(row, value []byte, rev kv.Index) error {
 	switch account := d.accountOfRow(row, value); {
 	case prefix == rowUsage && d.unsaved[rest] != nil:
 		return d.unsaved[rest].merge(value)
+	// Skip last-used times of uncached entities, AWS policies in a temporary directory, and rows of uncached accounts.
 	case prefix == rowUsage && d.partial && d.byID[rest] == nil && d.keys[rest].ID == "",
 		prefix == rowAWSPolicy && d.detached, !d.covers(account):
 		return nil
@@ -169,6 +171,7 @@ func (d *directory) restoreUsage(part *directory, id string) {
 // drop evicts an account's rows, but keeps its last-used times until they are stored.
 func (d *directory) drop(r *resident) {
 	for row := range sizesOf(r) {
+		// id becomes the entity's or the access key's id, under which last-used times are kept.
 		_, id, h := splitRow([]byte(row))
 		if e := d.entities[scope{h.Kind, r.ID}][h.Name]; e != nil {
 			id = e.common().ID

@@ -112,6 +112,7 @@ func (s *Service) ListRoles(_ context.Context, account string) ([]Role, error) {
 // unchanged.
 func (s *Service) UpdateRole(ctx context.Context, h Holder, description *string, maxSession *int) error {
 	return updateMetadata(ctx, s, h, func(r *roleRecord) error {
+		// A service-linked role's description may change, but not its session length.
 		if err := checkNotLinked(r); err != nil && maxSession != nil && *maxSession != r.MaxSession {
 			return err
 		}

@@ -57,7 +57,8 @@ func TestSessionIsValidUntilExpiryOrRoleDeletion(t *testing.T) {
 	}
 	for _, later := range []string{s.SerializePrincipal(&got.Principal), key.ID} {
 		if p, err := s.DeserializePrincipal(ctx, later); err != nil || p.AccountID != account || p.UserID == "" {
-			t.Errorf("DeserializePrincipal(%s) = %+v, %v, want a principal of the account with a user ID", later, p, err)
+			t.Errorf("DeserializePrincipal(%s) = %+v, %v, want a principal of the account with a user ID", later, p,
+				err)
 		}
 	}
 	chained := testutil.MustGet(s.CreateRole(ctx, account, "chained", trust(role.ARN),

@@ -15,6 +15,7 @@ const rootName = "root"
 // ensureRoot creates the root account on the first start. On later starts it replaces the root's access key if o has a
 // different key. It refuses a different account id, because all resources belong to the original id.
 func (s *Service) ensureRoot(ctx context.Context, o RootOptions) error {
+	// A compute-only node has no master key, and never writes the root.
 	if s.sealer.Keyless() {
 		if o.AccessKeyID != "" {
 			s.log.Warn("the root access key has no effect on a compute-only node; remove it from the settings")
@@ -39,6 +40,7 @@ func (s *Service) ensureRoot(ctx context.Context, o RootOptions) error {
 		}
 		return s.planRootKey(b, o)
 	}, func() error {
+		// This check runs before the function above, and sets holder for it.
 		k, err := s.cache.key(o.AccessKeyID)
 		holder = k.Account
 		return err

@@ -20,6 +20,7 @@ import (
 func term(field, value string) string { return field + "/=" + url.PathEscape(value) }
 
 func emailTerm(address string) string {
+	// Converting both ways approximates the case folding of strings.EqualFold.
 	return term("email", strings.ToLower(strings.ToUpper(address)))
 }
 
@@ -168,6 +169,7 @@ func (c *cache) findAccount(idOrAlias string) (string, error) {
 
 // checkAlias returns an error if the alias is already in use.
 func (c *cache) checkAlias(alias string) error {
+	// findAccount returns an unused alias unchanged.
 	if id, err := c.findAccount(alias); err != nil || id == alias {
 		return err
 	}
@@ -265,6 +267,7 @@ func (c *cache) credential(k keyRecord, load bool) (held heldCredential, ok bool
 		var now keyRecord
 		err = c.peekRows(func(d *directory) { look(d); now = d.keys[k.ID] },
 			rowAccount+k.Account, kinds[KindUser].row+k.Account+k.User, rowKey+k.ID)
+		// Defer loading the account until the key's use is recorded, after its signature has been checked.
 		held.Principal.usage = [2]*usage{{load: func() Principal {
 			loaded, _, _ := c.credential(k, true) // an error loses only the time of this use
 			return loaded.Principal
@@ -280,6 +283,7 @@ func (c *cache) credential(k keyRecord, load bool) (held heldCredential, ok bool
 // ownedBy returns the id of the account whose root has the given name, or "".
 func (c *cache) ownedBy(name string) (id string, err error) {
 	value, err := c.unlessCached(rowOwner, name, func(d *directory) bool { id = d.owners[name]; return id != "" })
+	// At most one of the two is non-empty.
 	return id + string(value), err
 }
 

@@ -131,6 +131,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 		store: c.Store, replica: cmp.Or(c.Replica, c.Store), sealer: c.Sealer, log: c.Logger,
 		saveSoon: make(chan struct{}, 1),
 	}
+	// On a compute-only node the limit stays 0, which disables eviction.
 	if kv.ShareOf(c.Store) == nil && !c.Sealer.Keyless() {
 		s.cache.limit = cmp.Or(c.CacheBytes, DefaultCacheBytes)
 	}
@@ -174,6 +175,7 @@ func (s *Service) secret(accessKeyID string, load bool) (Credential, error) {
 	if !ok || s.sealer.Keyless() {
 		return Credential{}, unknownKey(accessKeyID)
 	}
+	// Mark the account as recently used, to delay its eviction.
 	c.account.Touch()
 	return c.Credential, nil
 }

@@ -57,6 +57,7 @@ func BeginServiceCall(ctx context.Context, who *Principal, action string) *Servi
 // End records the call, unless it was interrupted, or has failed with an internal error without an effect.
 func (c *ServiceCall) End(input, output map[string]any, err error) {
 	_, classified := errors.AsType[*errs.E](err)
+	// Successes, client errors and commits with an unknown outcome are recorded.
 	if c == nil || err != nil && !errors.Is(err, kv.ErrUnknownOutcome) &&
 		(!classified || errs.KindOf(err) == errs.Canceled || errs.OfServer(err)) {
 		return

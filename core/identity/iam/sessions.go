@@ -109,6 +109,7 @@ func (s *Service) Credential(_ context.Context, accessKeyID, token string, now t
 		return Credential{}, err
 	}
 	if ses == nil || ses.Key != accessKeyID {
+		// An unknown long-term key is reported as such, rather than as a bad token.
 		if _, err := s.secret(accessKeyID, false); err != nil && !strings.HasPrefix(accessKeyID, sessionPrefix) {
 			return Credential{}, err
 		}
@@ -227,6 +228,7 @@ func (s *Service) sessionPrincipal(ses *session) (p Principal, err error) {
 		open := false
 		err := s.cache.read(account, func(d *directory) {
 			a, ok := d.accounts[account]
+			// Revoked is the time, in Unix milliseconds, at which the account's sessions were last revoked.
 			open = ok && a.Closed == 0 && a.Revoked <= ses.Issued*1000+ses.Millis
 		})
 		if !open {
@@ -257,6 +259,7 @@ func (s *Service) sessionPrincipal(ses *session) (p Principal, err error) {
 	if ses.Issued != 0 {
 		p.Issued = time.UnixMilli(ses.Issued*1000 + ses.Millis)
 	}
+	// Only role sessions and federated users have an ARN of their own.
 	if ses.arn != "" {
 		p.ARN, p.UserID, p.UserName, p.Root = ses.arn, ses.userID, "", false
 	}
@@ -393,6 +396,7 @@ func (s *Service) AccountOfKey(ctx context.Context, id string) (string, error) {
 // accountOfSessionKey returns the account in a result of sessionKeyID, or "".
 func accountOfSessionKey(id string) string {
 	rest, ok := strings.CutPrefix(id, sessionPrefix)
+	// The first five bytes hold the account, which has at most 12 digits.
 	if b, err := base32.StdEncoding.DecodeString(rest); ok && err == nil && len(b) == 10 &&
 		binary.BigEndian.Uint64(b)>>24 < 1e12 {
 		return fmt.Sprintf("%012d", binary.BigEndian.Uint64(b)>>24)

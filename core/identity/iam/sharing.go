@@ -92,7 +92,8 @@ func (s *Service) requireEntityHome(h Holder) func() error {
 		if refusal == nil || h.Kind == KindCertificate {
 			return nil
 		}
-		if own, _ := get(s, h, func(_ *directory, r record) bool { return regional(r) }); own { // false after an error
+		// own is true for a service-linked role, and false after an error.
+		if own, _ := get(s, h, func(_ *directory, r record) bool { return regional(r) }); own {
 			return nil
 		}
 		return refusal

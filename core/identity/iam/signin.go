@@ -152,6 +152,7 @@ func (d *directory) planSignIn(b *kv.Batch, account, id string, r *signInRecord)
 	for _, op := range b.Ops {
 		deleted[string(op.Key)] = true
 	}
+	// count and oldest are per holder. largest is the holder with the most rows.
 	count, oldest, total, largest := map[string]int{}, map[string]string{}, 0, r.Holder
 	for other, o := range rows {
 		switch row := signInRow(account, other); {

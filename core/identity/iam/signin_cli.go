@@ -152,6 +152,7 @@ func (si *SignIns) redeem(ctx context.Context, r *TokenRequest) (d delegation, e
 		subtle.ConstantTimeCompare([]byte(oidc.Challenge(r.Verifier.Reveal())), []byte(d.Challenge)) != 1 {
 		return d, refused
 	}
+	// d becomes the refresh token: drop the single-use fields, and bind it to the client's key.
 	d.Authorization, d.DPoPKey = Authorization{ClientID: d.ClientID}, r.DPoPKey
 	return d, si.iam.update(ctx, d.Session.SignIn.Account, "iam.Redeem", func(b *kv.Batch) error {
 		return use(si.iam.cache.dir, b)

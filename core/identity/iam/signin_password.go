@@ -47,9 +47,11 @@ func (si *SignIns) WithPassword(ctx context.Context, a PasswordSignIn) (c Creden
 	}
 
 	end, wait := si.beginAttempt(h, a.Source)
+	// The attempt limiter has refused this attempt.
 	if end == nil {
 		return c, Principal{}, tooManyAttempts(wait)
 	}
+	// Hash even for an unknown user, to keep the timing equal. Proof is nil unless the user has a usable password.
 	hash := s.hashPassword(u.ID, a.Password)
 	right := in.Proof != nil && subtle.ConstantTimeCompare(hash, u.Login.Hashes[0]) == 1
 	defer end(right) // deferred, so that the attempt also covers hashing a new password

@@ -82,6 +82,7 @@ func (si *SignIns) consoleProvider(idOrAlias string) (p Provider, clientID strin
 			r := all[name].(*providerRecord)
 			if i := findTag(r.Tags, ConsoleClientTag); i >= 0 && d.accounts[account].Closed == 0 {
 				p, clientID = provider(d, r), r.Tags[i].Value
+				// Local permits private addresses, so it applies only in the operator's account.
 				p.Local = p.Local && account == root.Principal.AccountID
 				return
 			}
@@ -145,6 +146,7 @@ func (si *SignIns) RolesOfCode(
 	if end == nil {
 		return nil, token, "", tooManyAttempts(wait)
 	}
+	// The attempt counts as successful once the provider has vouched for the user, which sets account.
 	defer func() { end(account != "") }()
 	if f.IDToken, err = si.iam.Sessions.verifier.Exchange(ctx, p.Provider, &f.Flow, r.Code.Reveal()); err != nil {
 		return nil, token, "", err
@@ -196,6 +198,7 @@ func (si *SignIns) WithProvider(
 		Parent: r.ID, Name: a.Session, SessionOptions: a.SessionOptions, Keys: kept,
 		SignIn: &signIn{Account: f.Account, Entity: p.ID, Proof: hashState(p.ID)},
 	}
+	// Sign-ins are limited per subject of the provider, not per role.
 	holder := base64.RawURLEncoding.EncodeToString(hashState(p.ID + " " + id.Subject))
 	c, err = si.begin(ctx, ses, holder, time.Duration(r.MaxSession)*time.Second, nil)
 	return c, f.Account, err

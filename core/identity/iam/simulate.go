@@ -97,6 +97,7 @@ func (s *Simulator) Decide(action, resource string) (out Simulated, err error) {
 		out, steps = s.decide(action, resource, limit)
 		return steps
 	})
+	// Here, Denied can only mean that the work budget is spent.
 	if errs.KindOf(err) == errs.Denied {
 		err = invalidInput("The policies need too much work for this simulation. Ask for fewer items with MaxItems.")
 	}
@@ -115,6 +116,7 @@ func (s *Simulator) decide(action, resource string, limit int) (_ Simulated, ste
 		Keys: e, Limit: limit,
 	}
 	q.Principal.Bounded = s.Documents.Boundary != nil
+	// Simulate an unnamed session of the role.
 	if s.who.RoleName != "" {
 		q.Principal.ARN, q.Principal.RoleARN = "", s.who.ARN
 	}
@@ -123,9 +125,11 @@ func (s *Simulator) decide(action, resource string, limit int) (_ Simulated, ste
 		out.ByBoundary = new(b.Evaluate(&q) == policy.Allowed)
 	}
 	for _, m := range s.Documents.Explain(&q) {
+		// List the Deny statements that apply and, for an allowed request, the Allow statements outside the boundary.
 		if m.Failed == "" && (m.Effect == policy.Deny || out.Decision == policy.Allowed && m.Type != policy.Boundary) {
 			out.Statements = append(out.Statements, m)
 		}
+		// Charge for the text that ConditionKeys is about to search.
 		if steps += 8 * m.TextLength(); q.Steps()+steps > limit {
 			break
 		}
@@ -163,6 +167,7 @@ func (s *Service) Grants(_ context.Context, h Holder, service string) ([]Grant, 
 		for _, h := range holders {
 			for _, name := range slices.Sorted(maps.Keys(d.policies[h])) {
 				g, doc := Grant{h, name}, d.policies[h][name].doc
+				// An entry without a document is an attached managed policy.
 				if doc == nil {
 					g.Holder, doc = Holder{}, d.managedDocument(name)
 				}

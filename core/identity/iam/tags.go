@@ -91,6 +91,7 @@ func (s *Service) Tag(ctx context.Context, h Holder, tags []Tag) error {
 	return updateMetadata(ctx, s, h, func(r record) error {
 		e := r.common()
 		if e.Tags = mergeTags(e.Tags, tags, exact); len(e.Tags) > MaxTags {
+			// This returns the error for too many tags.
 			return checkTags(e.Tags, exact)
 		}
 		return nil

@@ -130,6 +130,7 @@ func (s *Service) saveUsage(ctx context.Context) error {
 				saved[u] = latest
 			}
 		}
+		// unsaved holds the times of accounts that were evicted from the cache.
 		for id, u := range s.cache.dir.unsaved {
 			save(id, u)
 		}

@@ -61,7 +61,8 @@ func (s *Service) CreateUser(ctx context.Context, name string, o CreateUserOptio
 	}
 	var owned string // the account whose root user already has this name, if any
 	err = s.update(ctx, o.AccountID, "iam.CreateUser", func(b *kv.Batch) (err error) {
-		if _, joins := s.cache.dir.accounts[o.AccountID]; !joins && name == o.AccountID { // see Organization
+		// A root named after its account marks a member of the organization.
+		if _, joins := s.cache.dir.accounts[o.AccountID]; !joins && name == o.AccountID {
 			return invalid("The name of an account must differ from its id.")
 		} else if !joins && owned != "" {
 			return exists("User with name", name)
@@ -69,6 +70,7 @@ func (s *Service) CreateUser(ctx context.Context, name string, o CreateUserOptio
 		u, key, err = s.planUser(b, name, o)
 		return err
 	}, s.requireHomeRegion(o.AccountID), s.cache.keyUnused(o.AccessKeyID, o.AccountID), func() (err error) {
+		// The checks run before the function above, so owned is set by then.
 		owned, err = s.cache.ownedBy(name)
 		return err
 	})

@@ -34,6 +34,7 @@ func (s *Service) Aliases(of Key) []Alias {
 }
 
 func (k *key) aliasTimes(name string) aliasRecord {
+	// The alias that the key was created with has no entry, and uses the key's creation time.
 	return cmp.Or(k.AliasTimes[name], aliasRecord{k.Created, k.Created})
 }
 

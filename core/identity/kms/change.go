@@ -40,6 +40,7 @@ func (s *Service) update(ctx context.Context, of Key, fn func(*key) error) error
 func (s *Service) commit(ctx context.Context, plan func(*kv.Batch) error) error {
 	defer s.clearCache()
 	return controlstore.Update(ctx, s.store, "kms.commit", func(b *kv.Batch) error {
+		// Each attempt must read current rows, not cached ones.
 		s.clearCache()
 		return plan(b)
 	})

@@ -43,6 +43,7 @@ func encryptRSA(k Key, algorithm string, plain []byte) ([]byte, error) {
 		return nil, err
 	}
 	public, hash := private.Public().(*rsa.PublicKey), hashOf(algorithm)
+	// This is the size limit of OAEP (RFC 8017, section 7.1.1).
 	if most := public.Size() - 2*hash.Size() - 2; len(plain) > most {
 		return nil, invalid("Algorithm %s and key spec %s cannot encrypt data larger than %d bytes.", algorithm, k.Spec,
 			most)

@@ -23,6 +23,7 @@ func AccountGrantee(account string) Grantee { return Grantee{ARN: "arn:aws:iam::
 // NewGrantee returns the grantee for an account, or for the ARN of a user, a role or a session of a role that exists.
 func NewGrantee(ctx context.Context, users *iam.Service, arn string) (Grantee, error) {
 	if m := accountName.FindStringSubmatch(arn); m != nil {
+		// Only one of the two groups has matched.
 		return AccountGrantee(m[1] + m[2]), nil
 	}
 	ids, err := users.Named(ctx, &policy.Document{
@@ -41,9 +42,11 @@ func NewGrantee(ctx context.Context, users *iam.Service, arn string) (Grantee, e
 
 // Is reports whether the grantee is the principal, or the role of its session.
 func (g Grantee) Is(p *iam.Principal) bool {
+	// A grantee without an ID is a whole account.
 	if g.ID == "" {
 		return p.Root && g == AccountGrantee(p.AccountID)
 	}
+	// The UserID of a role session is ROLE-ID:SESSION.
 	id, _, _ := strings.Cut(p.UserID, ":")
 	account, _ := iam.SplitARN(g.ARN) // a paired region can reuse the id of a deleted user
 	return id == g.ID && account == p.AccountID && (!strings.Contains(g.ARN, ":assumed-role/") || g.ARN == p.ARN)
@@ -56,6 +59,7 @@ func (g *Grant) allows(u *Use) bool {
 		return false
 	case op == "DescribeKey", op == "RetireGrant": // these operations have no encryption context
 		return true
+	// u.Grant is set only when the use creates another grant, which must be at least as constrained as g.
 	case u.Grant == nil:
 		return g.admits(u.Context)
 	case slices.ContainsFunc(u.Grant.Operations, func(op string) bool { return !slices.Contains(g.Operations, op) }):

@@ -102,6 +102,7 @@ func (s *Service) resolve(ctx context.Context, account, name string) (*key, erro
 		if r.id, err = s.alias(ctx, r.account, r.alias); err != nil {
 			return nil, err
 		}
+		// An AWS managed key, such as alias/aws/s3, is created when its own account first uses it.
 		if r.id == "" && managedAliases[r.alias] != "" && r.account == account {
 			return s.makeManaged(ctx, account, newID(), r.alias)
 		}
@@ -169,6 +170,7 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 	if err != nil {
 		return Key{}, err
 	}
+	// The context may supply the id in advance; see package preset.
 	k, err := s.create(ctx, cmp.Or(preset.Of(ctx).ID, newID()), rec, n.Alias, material)
 	if errors.Is(err, kv.ErrConditionFailed) {
 		return Key{}, errs.New(errs.Exists, AlreadyExists, "An alias with the name %s already exists", n.Alias)
@@ -188,6 +190,7 @@ func (s *Service) makeManaged(ctx context.Context, account, id, alias string) (*
 		return k, err
 	}
 	s.clearCache()
+	// Only the system key has no alias. Read its row directly, because s.key may call makeManaged.
 	if alias == "" {
 		v, err := s.store.Get(ctx, kv.Control, keyRow(id))
 		if err != nil {

@@ -29,6 +29,7 @@ type Rotation struct {
 // Rotations returns the rotations of the key, oldest first.
 func (k *Key) Rotations() []Rotation {
 	var all []Rotation
+	// The first material is the original, version 1, and not a rotation.
 	for i, m := range k.key.Materials[1:] {
 		all = append(all, Rotation{i + 2, unix(m.Created), m.Automatic})
 	}
@@ -43,6 +44,7 @@ func (s *Service) RotateKey(ctx context.Context, account, name string) (Key, err
 // RotateOnDemand is RotateKey for clients: the key must be enabled, and the number of such rotations is limited.
 func (s *Service) RotateOnDemand(ctx context.Context, of Key) error {
 	return s.update(ctx, of, func(k *key) error {
+		// The count includes the original material, hence > rather than >=.
 		if len(slices.DeleteFunc(slices.Clone(k.Materials), func(m materialRecord) bool { return m.Automatic })) >
 			maxOnDemand {
 			return errs.New(errs.Limit, LimitExceeded,
@@ -85,6 +87,7 @@ func (s *Service) SetRotation(ctx context.Context, of Key, days int) error {
 		switch days {
 		case 0:
 			k.RotationDays, k.NextRotation = 0, 0
+		// An unchanged period keeps its schedule.
 		case k.RotationDays:
 		default:
 			k.RotationDays, k.NextRotation = days, time.Now().Unix()+int64(days)*day
@@ -97,6 +100,7 @@ func (s *Service) SetRotation(ctx context.Context, of Key, days int) error {
 func (s *Service) ScheduleDeletion(ctx context.Context, of Key, days int) (Key, error) {
 	return s.change(ctx, of.Account, of.ID, func(k *key) error {
 		err := s.checkNotPending(k)
+		// Latest is the upper bound of the current time, so clock skew cannot shorten the waiting period.
 		k.Disabled, k.Deletion = true, kv.TimeOf(s.store).Latest.Unix()+int64(days)*day
 		return err
 	})
@@ -132,6 +136,7 @@ func (s *Service) maintainHourly(ctx context.Context, metrics *controller.Metric
 // Maintain deletes and rotates the keys that are due at the given time. The Service calls it every hour.
 func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 	return s.eachDue(ctx, now.Unix(), func(k *key) error {
+		// Skip paused accounts, and deletions that are suspended after a compromise.
 		if s.pauses.Paused(k.Account) || k.Deletion != 0 && s.pauses.Suspended(k.Account, deletionWork+k.id) {
 			return nil
 		}
@@ -155,6 +160,7 @@ func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 
 // due returns when a key is to be deleted or rotated, in Unix seconds, or 0 for never.
 func (k *keyRecord) due() int64 {
+	// A disabled key is not rotated.
 	if k.Deletion != 0 || k.Disabled {
 		return k.Deletion
 	}
@@ -168,6 +174,7 @@ func (s *Service) eachDue(ctx context.Context, now int64, f func(*key) error) er
 	var failed error
 	err := controlstore.View(ctx, s.store, "kms.eachDue", func(v kv.View) error {
 		return s.index.Each(v, []string{keysDue}, "", func(entry string) (bool, error) {
+			// An entry is a fixed-width due time followed by the key id, so entries come in time order.
 			at, id := entry[:len(until)], entry[len(until):]
 			if at > until {
 				return false, nil

@@ -35,6 +35,7 @@ func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, er
 	p := Policy{text, doc, named}
 	for _, st := range doc.Statements {
 		for _, arn := range st.Principal.AWS {
+			// Only users and roles must exist, not accounts (whose ARNs have no slash) or federated users.
 			if p.named[arn] == "" && strings.Contains(arn, "/") && !strings.Contains(arn, ":federated-user/") {
 				return Policy{}, errs.New(errs.Invalid, MalformedPolicy,
 					"Policy contains a statement with one or more invalid principals.")
@@ -145,6 +146,7 @@ func (k *Key) Request(u Use) iam.Request {
 		case !g.allows(&u):
 		case g.Grantee.Is(u.Principal):
 			q.Granted = true
+		// The grant is for somebody else. In the cases below, it is for the caller's whole account.
 		case g.Grantee != AccountGrantee(u.Principal.AccountID):
 		case u.Principal.AccountID == k.Account: // a grant to an account takes effect through that account's policies
 			q.PolicyRequired = false

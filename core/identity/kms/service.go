@@ -188,6 +188,7 @@ func (s *Service) cachePut(gen uint64, row string, value any) {
 		s.cached.Clear()
 	}
 	s.cached.Store(row, value)
+	// Check after storing, so that a concurrent clearCache cannot leave a stale entry.
 	if s.gen.Load() != gen {
 		s.cached.CompareAndDelete(row, value)
 	}
@@ -242,6 +243,7 @@ func (s *Service) decode(id string, data []byte, rev kv.Index) (*key, error) {
 		return nil, fmt.Errorf("kms: key %s: %w: no material", id, controlstore.ErrMalformed)
 	}
 	for i, m := range k.Materials {
+		// A node without the master key cannot decrypt the material.
 		if s.delegate != nil {
 			break
 		}
@@ -253,6 +255,7 @@ func (s *Service) decode(id string, data []byte, rev kv.Index) (*key, error) {
 			return nil, fmt.Errorf("kms: key %s, version %d: %w", id, i+1, err)
 		}
 	}
+	// The system key has no account, and so no policy.
 	if k.Account != "" {
 		var err error
 		if k.policy, err = parsePolicy(k.policyText(s.region)); err != nil {

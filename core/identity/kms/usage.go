@@ -15,6 +15,7 @@ import (
 
 // recordUse records a cryptographic operation.
 func (s *Service) recordUse(k *key) {
+	// The system key, which has no account, is not tracked.
 	if k.Account != "" && time.Now().Unix()-k.LastUsed >= day {
 		s.uses.Add(usedKey{k.Account, k.id})
 	}
@@ -39,5 +40,6 @@ func (s *Service) DaysWithoutUse(k Key) int64 {
 	if k.key.LastUsed == 0 {
 		return 0
 	}
+	// Subtract a day, because LastUsed can lag that far behind the last use.
 	return max(0, (kv.TimeOf(s.store).Earliest.Unix()-k.key.LastUsed)/day-1)
 }

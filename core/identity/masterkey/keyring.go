@@ -174,6 +174,7 @@ func (k *Keyring) load(ctx context.Context, from kv.Store) (*record, error) {
 	v, err := from.Get(ctx, kv.Control, []byte(Row))
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	// The key was never rotated, so the first key in node.key is the only version.
 	if errors.Is(err, kv.ErrNotFound) {
 		return &record{Versions: []version{{ID: idOf(k.known[0])}}, Resealed: true}, nil
 	}

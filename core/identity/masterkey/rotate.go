@@ -139,6 +139,7 @@ func (k *Keyring) planRotation(ctx context.Context, b *kv.Batch, key []byte, kee
 	r := record{Rotated: time.Now().UTC(), Wrapped: make(map[string][]byte)}
 	var earlier []byte
 	for i, v := range old.Versions {
+		// The outgoing version gets the new deadline. The deadlines of older versions can only move earlier.
 		if until := r.Rotated.Add(keepSessions); keepSessions == 0 {
 			v.SessionsUntil = time.Time{} // the zero time is expired even on nodes whose clocks are behind
 		} else if i == len(old.Versions)-1 || v.SessionsUntil.After(until) {
@@ -172,6 +173,7 @@ func (r *record) put(b *kv.Batch, revision kv.Index) error {
 // Run finishes rotations that were interrupted, until ctx is done. A request that began before a rotation may commit a
 // secret with the old key afterwards, so Run also scans all rows again once settleTime has passed.
 func (t *Rotator) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
+	// checked is the last version that this process has rescanned after settleTime. Version 1 needs no scan.
 	k, checked := t.Keyring, 1
 	job := controller.New(controller.Config[controller.Singleton]{
 		Name: "master-key", Logger: log, Metrics: metrics,
@@ -235,10 +237,13 @@ func (t *Rotator) resealRows(ctx context.Context, rows table.SealedRows) (unread
 					b.IfRevision(row, it.Revision())
 					b.Put(row, value)
 					if size += len(value); len(b.Ops) >= batchRows || size >= batchBytes {
+						// Appending a zero byte gives the first key after row.
 						next = append(slices.Clone(row), 0)
 					}
 					return next == nil
 				})
+				// Writing the guard row makes the owning package's concurrent changes conflict, so they cannot restore
+				// an old ciphertext.
 				if len(b.Ops) > 0 && rows.Guard != "" {
 					b.Put([]byte(rows.Guard), nil)
 				}

@@ -68,6 +68,7 @@ func (s *Service) Share(ctx context.Context, id string) error {
 }
 
 func planShare(tx table.Tx, id string) error {
+	// An account that is already shared stays as it is. Cut marks one left from an earlier pair.
 	if a, err := accounts.Load(tx, id); err != nil || a != nil && !a.Cut {
 		return err
 	}
@@ -82,6 +83,7 @@ func (s *Service) ReplicateAccount(ctx context.Context, id string, replace bool)
 		return notPaired()
 	}
 	check := s.checkAbsent
+	// Follows means that the account is already a replica here.
 	if replace || now.accounts[id].Follows {
 		check = s.checkShareable
 	}
@@ -122,6 +124,7 @@ func (s *Service) MakeHome(ctx context.Context, id string) error {
 	if err := s.reconcile(brief, id); err != nil && !errors.Is(err, errChanged) {
 		s.cfg.Logger.Warn("an account's new home region may be missing its latest changes", "account", id, "err", err)
 	}
+	// If both regions claim to be the home, the higher epoch wins.
 	return s.changeAccount(ctx, id, func(a *accountRecord) { a.Follows, a.Digest, a.Epoch = false, "", a.Epoch+1 })
 }
 

@@ -169,6 +169,7 @@ func (t *transfer) send(to *Site, c call) (*http.Response, error) {
 	response, err := t.link.transportTo(to).RoundTrip(request)
 	own := source.release()
 	if err != nil {
+		// crypto/tls reports an alert from the peer as a "remote error".
 		if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" {
 			err = errors.New("the remote server refuses this region: it has cut the pair, or the token has expired")
 		}

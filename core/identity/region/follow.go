@@ -111,6 +111,7 @@ func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 				return controller.Result{}, nil
 			},
 		})
+		// seen holds the peer's IAM and sharing versions, and this region's sharing version, at the last heartbeat.
 		var seen [3]kv.Index
 		var next time.Time
 		watching := controller.New(controller.Config[controller.Singleton]{
@@ -143,6 +144,7 @@ func (s *Service) watch(ctx context.Context, seen *[3]kv.Index, add func(string)
 	}
 	beat, err := s.heartbeat(ctx)
 	if err != nil {
+		// Recheck all accounts once the peer is back.
 		*seen = [3]kv.Index{}
 		return controller.Result{}, errors.New(explain(err))
 	}
@@ -172,6 +174,7 @@ func (s *Service) reconcile(ctx context.Context, id string) error {
 	epoch := int64(theirs.Epoch)
 	current := theirs.Home && theirs.Digest == own.Digest && epoch == own.Epoch
 	yields := theirs.Home && (epoch > own.Epoch || epoch == own.Epoch && now.Peer.Name < s.cfg.Name)
+	// A replica pulls when it is out of date. A home region pulls only when the peer's claim wins.
 	if own.Follows && !current || !own.Follows && yields {
 		return s.pull(ctx, id, now)
 	}
@@ -228,6 +231,7 @@ func (s *Service) compare(ctx context.Context, id string) string {
 	if err != nil {
 		return explain(err)
 	}
+	// Exactly one region must be the home.
 	if own.Home == theirs.Home || own.Digest != theirs.Digest {
 		return "behind"
 	}

@@ -94,6 +94,7 @@ func keyOf(c *tls.ConnectionState) ed25519.PublicKey {
 
 // transportTo returns the connections to a region.
 func (l *link) transportTo(to *Site) *http.Transport {
+	// A change of either key, or of the addresses, needs new connections.
 	site := fmt.Sprintf("%x %x %q", l.state.now().Sealed, to.Key, to.Addresses)
 	l.mu.Lock()
 	defer l.mu.Unlock()

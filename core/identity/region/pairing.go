@@ -165,6 +165,7 @@ func (s *Service) Pair(ctx context.Context, text string, r Reach) error {
 	if err := s.checkPeer(&t.Site); err != nil {
 		return err
 	}
+	// Skip the accounts that an earlier attempt has replicated.
 	t.Accounts = slices.DeleteFunc(t.Accounts, s.currentState().shares)
 	for _, id := range t.Accounts {
 		if err := s.checkAbsent(ctx, id); err != nil {
@@ -208,6 +209,7 @@ func (s *Service) redeem(ctx context.Context, t *token, r Reach) error {
 }
 
 func (s *Service) servePair(ctx context.Context, _ string, in *token, _ io.Reader) (*struct{}, io.ReadCloser, error) {
+	// Pin the key that the TLS handshake has proved, not the one in the request.
 	in.Key = ctx.Value(callerKey{}).(ed25519.PublicKey)
 	if s.currentState().isPeer(in.Key) { // the first response was lost
 		return nil, nil, nil

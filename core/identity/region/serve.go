@@ -66,12 +66,14 @@ func (s *Service) Serve(ctx context.Context, listener net.Listener, catchUp func
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
 	err := server.Serve(tls.NewListener(listener, s.link.tlsConfig(func(key ed25519.PublicKey) bool {
 		now := s.currentState()
+		// While a pairing token is outstanding, any key may connect. admit then allows it only the pairing call.
 		return now.isPeer(key) || now.Invitation.valid()
 	})))
 	if !errors.Is(err, http.ErrServerClosed) {
 		s.cfg.Logger.Error("the listener for the paired region has failed", "err", err)
 	}
-	_ = served.Acquire(context.WithoutCancel(ctx), maxServed) // cannot fail with this context
+	// Waits for all calls in progress; cannot fail with this context.
+	_ = served.Acquire(context.WithoutCancel(ctx), maxServed)
 }
 
 // admit serves a call if its caller may make it.
@@ -101,6 +103,7 @@ func (s *Service) perform(w http.ResponseWriter, r *http.Request, h handler, acc
 		_ = conn.SetReadDeadline(time.Time{}) // deadlines fail only for a closed connection
 	}
 	interrupted := make(chan struct{})
+	// When the call stalls or is canceled, expired deadlines interrupt any blocked I/O.
 	stop := context.AfterFunc(t.ctx, func() {
 		defer close(interrupted)
 		_ = errors.Join(conn.SetReadDeadline(time.Now()), conn.SetWriteDeadline(time.Now()))

@@ -49,6 +49,7 @@ type accountRecord struct {
 const rowPrefix = "region."
 
 var (
+	// NoAuthority leaves a table out of the review of an account's access and stored work after a compromise.
 	pairs = table.Table[pairRecord]{
 		Prefix: rowPrefix + "p", Secrets: func(p *pairRecord) []*[]byte { return []*[]byte{&p.Sealed} },
 		NoAuthority: true,
@@ -112,6 +113,7 @@ func (s *State) load(it kv.Iterator, index kv.Index) (err error) {
 
 func (s *State) apply(ev kv.Event) {
 	var next *snapshot
+	// changes reports whether a row is this package's, and copies the snapshot at the first such row.
 	changes := func(key []byte) bool {
 		own := len(key) > len(rowPrefix) && string(key[:len(rowPrefix)]) == rowPrefix
 		if own && next == nil {
@@ -130,6 +132,7 @@ func (s *State) apply(ev kv.Event) {
 	}
 	for _, key := range ev.Deletes {
 		if changes(key) {
+			// The pair's row is never deleted, so this is an account's row.
 			delete(next.accounts, string(key[len(accounts.Prefix):]))
 		}
 	}

@@ -162,6 +162,7 @@ func (b *book) account(id string) *account {
 }
 
 func (b *book) get(row rowID) charge {
+	// A Numerous row has only a hash, and its charge is kept in memory.
 	if row.key == "" {
 		return b.numerous[row.hash]
 	} else if f := derived.Fields(b.table.Get(rowEntry + row.key)); f != nil {
@@ -278,6 +279,7 @@ func (l *Ledger) charges(puts []kv.KV, deletes [][]byte) (all map[rowID]charge, 
 			all[l.idOf(f, key)] = charge{}
 		}
 	}
+	// Price parents first, because a child row is charged to its parent's account.
 	for _, children := range []bool{false, true} {
 		for _, put := range puts {
 			f := l.family(put.Key)
@@ -314,6 +316,7 @@ func (l *Ledger) apply(ev kv.Event) {
 // returns its result.
 func (l *Ledger) Admit(ctx context.Context, b *kv.Batch, commit func() (kv.Result, error)) (kv.Result, error) {
 	c, ok := ctx.Value(callKey{}).(*call)
+	// The call is exempt, or is the server's own work; see For.
 	if !ok {
 		return commit()
 	}
@@ -386,9 +389,11 @@ func (l *Ledger) tryReserve(b *kv.Batch, c *call) (_ map[string]int64, inexact s
 		switch a, limit := l.book.account(id), l.cfg.Limit(id); {
 		case more <= 0:
 			delete(growth, id)
+		// The batch fits, even if a.used is only an upper bound.
 		case a.accuracy != uncounted && a.used+l.reserved[id]+more <= limit:
 		case a.accuracy != exact:
 			return nil, id, nil
+		// Over the limit, only a call that has already committed may continue, by up to FollowUp bytes.
 		case c == nil || !c.fitted.Load() || c.beyond.Add(more) > FollowUp:
 			return nil, "", errs.New(errs.Limit, Exceeded,
 				"The account's metadata would exceed its record-bytes quota of %d bytes. Delete policies, tags, "+

@@ -18,6 +18,7 @@ func (l *Ledger) load(ctx context.Context, v kv.View) error {
 	b := &book{table: l.book.table, numerous: map[uint64]charge{}, accounts: map[string]*account{}}
 	set := func(key []byte, row kv.Value) {
 		f, c := l.family(key), charge{}
+		// Revision 0 marks a deleted row.
 		if row.Revision != 0 {
 			c, _ = l.price(b, nil, f, key, row.Data)
 		}
@@ -50,6 +51,7 @@ func (l *Ledger) load(ctx context.Context, v kv.View) error {
 
 // ranges returns the sorted key ranges of account-owned rows: either the [Numerous] ones or all others.
 func (l *Ledger) ranges(numerous bool) (all []kv.ScanOptions) {
+	// nil stands for the start of the key space here, and for its end below.
 	bounds := [][]byte{nil}
 	for _, f := range slices.Concat(l.families[:]...) {
 		bounds = append(bounds, []byte(f.Prefix), keys.PrefixEnd([]byte(f.Prefix)))

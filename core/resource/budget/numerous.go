@@ -101,9 +101,11 @@ func (l *Ledger) countWithSlot(ctx context.Context, id string) (int64, error) {
 			return 0, err
 		}
 		maps.Copy(rows, changes)
+		// Replace the account's estimate for Numerous rows with the counted charges.
 		a.used, a.numerous, a.accuracy = a.used-a.numerous, 0, exact
 		for row, c := range rows {
 			if c.to == a && c.numerous {
+				// The old charge was subtracted above, and set must not subtract it again.
 				delete(b.numerous, row)
 				b.set(rowID{hash: row}, c)
 			}

@@ -66,6 +66,7 @@ func (s *Service) remove(ctx context.Context, r *Record) error {
 		kept = append(kept, "shared KMS keys until "+until.Format(time.RFC3339))
 	}
 	for _, h := range s.Hooks {
+		// A final hook, such as IAM's, waits until nothing is retained.
 		if h.Remove == nil || h.Final && kept != nil {
 			continue
 		}
@@ -82,6 +83,7 @@ func (s *Service) remove(ctx context.Context, r *Record) error {
 	if kept != nil {
 		return s.commit(ctx, r, r.next(Retained, strings.Join(kept, ", ")))
 	}
+	// A nil record deletes the closure row, which completes the deletion.
 	if err := s.commit(ctx, r, nil); err != nil {
 		return err
 	}

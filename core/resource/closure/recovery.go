@@ -71,6 +71,7 @@ func (s *Service) Review(ctx context.Context, account string) (*Review, error) {
 	return r, controlstore.View(ctx, s.Store, "closure.Review", func(v kv.View) error {
 		return s.Declared.EachAuthority(v, account, func(_ string, a table.Authority) {
 			switch {
+			// ActsLater marks stored background work, as opposed to granted access.
 			case !a.ActsLater:
 				r.Grants = append(r.Grants, a)
 			case s.Closed.pauses.Suspended(account, a.Resource):

@@ -151,6 +151,7 @@ func (s *Service) reconcile(ctx context.Context, account string) (controller.Res
 	case Closed:
 		done, err := s.runAll(ctx, account, func(h Hooks) Step { return h.Suspend })
 		if done {
+			// Suspend again at doubling intervals, to catch what late requests have started.
 			poll.AgainAfter = min(max(age, time.Second), maxRecheck)
 		}
 		return poll, err
@@ -161,6 +162,7 @@ func (s *Service) reconcile(ctx context.Context, account string) (controller.Res
 		} else if !done {
 			s.Logger.Warn("a reopened account has resources that did not resume", "account", account, "err", err)
 		}
+		// An open account has no row, so committing nil completes the reopening.
 		return controller.Result{}, s.commit(ctx, r, nil)
 	case Retained:
 		if age < retryRetained {

@@ -53,6 +53,8 @@ var records = table.Table[Record]{Prefix: rowPrefix}
 func Declaration() table.Declaration {
 	return table.Declaration{
 		Prefixes: []string{rowPrefix, suspendedPrefix}, Authority: table.NoAuthority(rowPrefix, suspendedPrefix),
+		// Neither kind of row counts toward an account's metadata budget. The state row outlives the account's other
+		// rows.
 		Families: append(controlstore.Unowned(rowPrefix), controlstore.Uncounted(suspendedPrefix)...),
 	}
 }
@@ -71,6 +73,7 @@ func Read(ctx context.Context, store kv.Store, account string) (r *Record, err e
 // Enter adds a state transition to b. It refuses to leave the state Deleting.
 func (r *Record) Enter(b *kv.Batch, state State) error {
 	switch {
+	// No change is needed: the account is in that state, is already open, or is retained and thus already closed.
 	case r.State == state, r.State == "" && state == Reopening, r.State == Retained && state == Closed:
 		b.IfRevision(records.Key(r.account, ""), r.revision)
 		return nil
@@ -121,6 +124,7 @@ func Watch(ctx context.Context, store kv.Store, log *slog.Logger) (_ *Set, err e
 func (s *Set) load(it kv.Iterator, _ kv.Index) error {
 	all, suspended := map[string]State{}, map[controller.Work]bool{}
 	for ok := it.First(); ok; ok = it.Next() {
+		// The watched prefix also covers the rows that suspend background work.
 		if w, ok := suspendedWork(it.Key()); ok {
 			suspended[w] = true
 			continue
@@ -145,6 +149,7 @@ func stateOf(value []byte) State {
 
 func (s *Set) apply(ev kv.Event) {
 	s.applySuspensions(ev)
+	// accountOf clones the map into next at the first account row. nil means that no state has changed.
 	var next map[string]State
 	accountOf := func(key []byte) (string, bool) {
 		account, ok := bytes.CutPrefix(key, []byte(rowPrefix))

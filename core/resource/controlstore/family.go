@@ -93,6 +93,7 @@ func seekField(value []byte, name string) []byte {
 	if len(value) == 0 {
 		return nil
 	}
+	// Skip the schema byte.
 	fields, rest, err := msgp.ReadMapHeaderBytes(value[1:])
 	for ; err == nil && fields > 0; fields-- {
 		var field []byte

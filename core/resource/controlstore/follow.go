@@ -138,6 +138,7 @@ func (f *Follower) Await(ctx context.Context, index kv.Index) error {
 		if done {
 			return nil
 		}
+		// If this node has a partial replica (a share) that lacks the commit, make it catch up.
 		if own := kv.ShareOf(f.store); own != nil && own.Index() < index {
 			// After an error, the share catches up as soon as it reaches a server.
 			_, _ = own.Sync(kv.AllowStale(ctx, false))

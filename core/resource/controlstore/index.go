@@ -132,6 +132,7 @@ func (x *Index) entries(prefix string, row, value []byte) []Entry {
 
 // set replaces the postings of a row, which was deleted if the revision is 0.
 func (x *Index) set(row []byte, v kv.Value) {
+	// Prefixes do not nest, so only the last one that sorts at or before the row can match.
 	at := sort.Search(len(x.prefixes), func(n int) bool { return x.prefixes[n] > string(row) }) - 1
 	if at < 0 || !hasPrefix(row, x.prefixes[at]) {
 		return
@@ -140,6 +141,7 @@ func (x *Index) set(row []byte, v kv.Value) {
 	if v.Revision != 0 {
 		for _, e := range x.entries(x.prefixes[at], row, v.Data) {
 			for _, term := range e.Terms {
+				// NUL is the separator, so omit terms and ids that contain one.
 				if p := term + "/\x00" + e.ID; strings.Count(p, "\x00") == 1 {
 					postings = derived.AppendField(postings, p)
 				}
@@ -152,6 +154,7 @@ func (x *Index) set(row []byte, v kv.Value) {
 		}
 	}
 	if old := x.table.Get(rowEntry + string(row)); !bytes.Equal(old, postings) {
+		// A nil value deletes an entry; an empty one stores it.
 		setAll(old, nil)
 		setAll(postings, []byte{})
 		x.table.Set(rowEntry+string(row), postings)
@@ -239,6 +242,7 @@ func (x *Index) heads(paths []string, after string) (heads []posting, _ error) {
 		if path += "/"; strings.Contains(path, "\x00") { // a client may send a NUL, which no term contains
 			continue
 		}
+		// Visit each term once: term+"\x01" sorts after all of its postings.
 		for p, ok := x.first(path, ""); ok; p, ok = x.first(path, p.term[len(path):]+"\x01") {
 			if p.id > after {
 				heads = append(heads, p)

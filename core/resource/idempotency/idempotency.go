@@ -121,6 +121,7 @@ func Sweep(ctx context.Context, s kv.Store, before time.Time, from *[]byte) (int
 		began := time.Now()
 		n, err := sweepSome(ctx, s, before, from)
 		total += n
+		// read-total is the number of unexpired records seen.
 		if err != nil || *from == nil || read-total >= sweepKept {
 			return total, err
 		}

@@ -18,10 +18,12 @@ func RunSweeper(ctx context.Context, store kv.Store, log *slog.Logger, metrics *
 		Sources: []controller.Source[controller.Singleton]{controller.Every(time.Hour)},
 		Reconcile: func(ctx context.Context, _ controller.Singleton) (next controller.Result, err error) {
 			now := kv.TimeOf(store)
+			// A wrong clock could expire tokens early.
 			if now.Untrusted != nil {
 				return next, nil
 			}
 			_, err = Sweep(ctx, store, now.Earliest.Add(-Retention), &position)
+			// The sweep stopped before the last record.
 			if position != nil {
 				next.AgainAfter = 10 * time.Second // otherwise one account's tokens would hold up the others' for days
 			}

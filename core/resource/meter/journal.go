@@ -127,6 +127,7 @@ func (j Journal) Extend(b *kv.Batch) *kv.Batch {
 
 // PutChanges adds records with changes to a batch for the control shard.
 func PutChanges(b *kv.Batch, at int64, changes []Change) {
+	// Clear the top bit, so that id++ cannot wrap and reorder the records.
 	id := rand.Uint64() >> 1
 	for part := range slices.Chunk(changes, MaxEntries) {
 		(&Record{At: at, Changes: part}).Put(b, id)

@@ -78,6 +78,7 @@ func (t *Tally) Flush(ctx context.Context, deliver func(context.Context, []Recor
 			all = append(all, a)
 		}
 	}
+	// Clear the top bit, so that id++ cannot wrap.
 	at, id := secondOf(kv.TimeOf(t.Store)), rand.Uint64()>>1
 	for part := range slices.Chunk(all, MaxEntries) {
 		t.waiting = append(t.waiting, Record{At: at, ID: id, Counts: part})

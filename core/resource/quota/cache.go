@@ -35,6 +35,7 @@ func (s *Service) replace(all map[string]storedLimits) {
 
 func (s *Service) load(rows kv.Iterator, _ kv.Index) error {
 	all := map[string]storedLimits{}
+	// s.cached is the cache's capacity. One account beyond it makes replace choose a partial cache.
 	for ok := rows.First(); ok && len(all) <= s.cached; ok = rows.Next() {
 		if account, ok := accountOf(rows.Key()); ok {
 			limits, err := decodeFields(rows.Value())

@@ -16,10 +16,12 @@ import (
 //
 // The limit of a quota from [Common] is enforced only after its first [Service.Recount].
 func (s *Service) Charge(v kv.View, b *kv.Batch, account string, name Name, delta int64) error {
+	// An empty Counter marks a quota from Common, which a nil Service does not count.
 	if delta == 0 || s == nil && name.spec.Counter == "" {
 		return nil
 	}
 	limit, err := s.limit(account, name)
+	// Releasing usage must succeed even if the limit cannot be read.
 	if err != nil && delta > 0 {
 		return err
 	}
@@ -122,6 +124,7 @@ func planCorrections(v kv.View, b *kv.Batch, names []Name, want map[string]int64
 			complete = false
 			break
 		}
+		// Adding 0 adds no operation to the batch.
 		b.Add([]byte(row), missing)
 	}
 	corrects := len(b.Ops) > 0
@@ -131,6 +134,7 @@ func planCorrections(v kv.View, b *kv.Batch, names []Name, want map[string]int64
 			return false, err
 		}
 		b.IfRevision(recountRow(name), last.Revision)
+		// The first recount always writes the row, because its existence turns enforcement on.
 		if corrects || last.Revision == 0 {
 			b.Put(recountRow(name), nil)
 		}

@@ -30,6 +30,7 @@ func countersOf(name Name) string { return CounterPrefix + name.String() + "/" }
 func recountRow(name Name) []byte { return []byte(RecountPrefix + name.String()) }
 
 func counterRow(account string, name Name) []byte {
+	// Only quotas from Define have a key pattern, in which * stands for the account.
 	if name.spec.Counter != "" {
 		return []byte(strings.Replace(name.spec.Counter, "*", account, 1))
 	}
@@ -40,6 +41,7 @@ func counterRow(account string, name Name) []byte {
 // prefix.
 func accountOf(row []byte) (account string, ok bool) {
 	id, ok := bytes.CutPrefix(row, []byte(LimitsPrefix))
+	// An account ID is 12 digits.
 	if !ok || len(id) != len(SystemAccount) || len(bytes.Trim(id, "0123456789")) > 0 {
 		return "", false
 	}

@@ -181,6 +181,7 @@ func (s *Service) Set(ctx context.Context, account string, limits Limits, reset 
 
 // Accounts returns the accounts that have limits of their own, in ascending order.
 func (s *Service) Accounts(ctx context.Context) (all []string, err error) {
+	// Unless the cache is partial, it holds every account that has overrides.
 	if set := s.set.Load(); !set.partial {
 		return slices.Sorted(maps.Keys(set.byAccount)), nil
 	}

@@ -14,6 +14,7 @@ import (
 // It seeks directly to the rows whose keys have the account after the prefix. But it must scan every row of a
 // controlstore.Family with an Owner or a Parent, so use it only for rare operator commands.
 func (d *Declaration) RowsOf(v kv.View, account string) (rows []string, _ error) {
+	// Split the key space at the families' prefixes. The nil at each end means unbounded.
 	bounds := [][]byte{nil}
 	for _, f := range d.Families {
 		bounds = append(bounds, []byte(f.Prefix), keys.PrefixEnd([]byte(f.Prefix)))
@@ -22,6 +23,7 @@ func (d *Declaration) RowsOf(v kv.View, account string) (rows []string, _ error)
 	bounds = append(slices.CompactFunc(bounds, bytes.Equal), nil)
 	for n, upper := range bounds[1:] { // all keys between two adjacent bounds belong to one family
 		f := d.familyOf(bounds[n])
+		// These rows belong to no account.
 		if f.Unowned && f.Owner == nil && f.Parent == nil {
 			continue
 		}
@@ -30,12 +32,15 @@ func (d *Declaration) RowsOf(v kv.View, account string) (rows []string, _ error)
 			key, own := it.Key(), false
 			switch dot := bytes.IndexByte(key, '.'); {
 			case f.Parent != nil:
+				// A parent sorts before its children, so it is already in rows if the account owns it.
 				_, own = slices.BinarySearch(rows, string(f.Parent(key, it.Value())))
 			case f.Owner != nil:
 				own = f.Owner(key, it.Value()) == account
 			case controlstore.AccountInKey(key) == account:
 				own = true
 			case dot >= 0 && len(key) >= dot+2:
+				// Keys have the form <package>.<letter><account>. Seek to this account's rows, or to the next prefix if
+				// they are behind us.
 				next := append(bytes.Clone(key[:dot+2]), account...)
 				if bytes.Compare(next, key) <= 0 {
 					next = keys.PrefixEnd(next[:dot+2])

@@ -97,6 +97,7 @@ func (d *Declaration) scanAuthority(
 	v kv.View, rows AuthorityRows, account string, found func(string, Authority),
 ) (err error) {
 	prefix := []byte(rows.Prefix)
+	// Without an Owner or Parent function, the account follows the prefix, so the scan can be narrowed.
 	if f := d.familyOf(prefix); rows.Owner == nil && f.Owner == nil && f.Parent == nil {
 		prefix = append(prefix, account...)
 	}
@@ -110,6 +111,7 @@ func (d *Declaration) scanAuthority(
 		if rows.Owner != nil {
 			owner = rows.Owner(it.Key(), it.Value())
 		}
+		// Skip rows that have no owner, or another owner than the one requested.
 		if len(owner) != accountLength || account != "" && owner != account {
 			continue
 		}

@@ -29,6 +29,7 @@ func (t *Table[T]) readUsage(name string, value []byte) (r meter.Reading, _ erro
 		return r, err
 	}
 	t.Resources(record, func(resource string, set tags.Set) {
+		// EncodeTags never returns "", so only the first resource passes.
 		if r.Tags == "" {
 			r.Resource = meter.Resource{Account: name[:accountLength], Service: t.Service, ID: resource}
 			r.Tags, r.Levels = meter.EncodeTags(set), t.Usage(record)

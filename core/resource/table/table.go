@@ -151,6 +151,7 @@ func (t *Table[T]) Put(tx Tx, name string, record *T) error {
 			return err
 		}
 	}
+	// The writes below replace the transaction's earlier writes to the same keys.
 	defer supersede(tx.Batch, len(tx.Batch.Ops))
 	if !exists && t.EC2Tags != nil {
 		tags.Put(tx.Batch, tx.Account, name, *t.EC2Tags(record))

@@ -37,6 +37,7 @@ func (c *Cursor) Of(id string) (Set, error) {
 		case order == 0:
 			return Decode(c.it.Value())
 		case order > 0:
+			// The resource has no row, and thus no tags.
 			return nil, nil
 		case step < stepsBeforeSeek:
 			c.it.Next()

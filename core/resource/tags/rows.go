@@ -118,6 +118,7 @@ func Decode(data []byte) (Set, error) {
 // SetReserved adds to b a change to a reserved tag, which only the server can set. An empty value removes the tag.
 func SetReserved(v kv.View, b *kv.Batch, account, id string, t Tag) error {
 	s, revision, err := read(v, account, id)
+	// nil removes the tag whatever its value.
 	s = s.without(t.Key, nil)
 	if t.Value != "" {
 		s = s.with(t)

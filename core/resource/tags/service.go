@@ -61,6 +61,7 @@ func (s *Service) Remove(ctx context.Context, account string, ids []string, list
 	}
 	return s.change(ctx, account, ids, func(have Set) (Set, error) {
 		if len(list) == 0 {
+			// Only the aws: tags remain.
 			return have.reserved(), nil
 		}
 		for _, r := range list {
@@ -96,6 +97,7 @@ func (s *Service) plan(v kv.View, b *kv.Batch, account string, ids []string, f f
 		if err != nil {
 			return err
 		}
+		// A concurrent deletion of the resource must not leave orphaned tags.
 		b.IfExists(owned)
 		k := row(account, id)
 		b.IfRevision(k, rev)

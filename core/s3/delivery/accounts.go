@@ -55,6 +55,7 @@ func (t *Target) keyOf(account, key string) (string, error) {
 	if account != t.unprefixed {
 		return account + "/" + key, nil
 	}
+	// On a shared target, a key that begins with an account ID could overwrite that account's replicas.
 	if first, _, below := strings.Cut(key, "/"); below && iam.CheckAccountID(first) == nil && !t.exclusiveTo(account) {
 		return "", fmt.Errorf("%w: replicas of the account %s are stored under that key", replication.ErrRefused, first)
 	}

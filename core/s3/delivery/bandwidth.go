@@ -15,11 +15,13 @@ const (
 
 // limit rate-limits body. All of this node's uploads to the target share its bandwidth.
 func (r *Replicator) limit(ctx context.Context, target string, bandwidth int64, body io.Reader) io.Reader {
+	// bandwidth is in bytes per second; 0 means unlimited.
 	if bandwidth == 0 {
 		return body
 	}
 	shared, _ := r.limiters.LoadOrStore(target, rate.NewLimiter(rate.Limit(bandwidth), burstBytes))
 	limiter := shared.(*rate.Limiter)
+	// The operator may have changed the bandwidth since the limiter was created.
 	limiter.SetLimit(rate.Limit(bandwidth))
 	return &limitedBody{ctx, limiter, body}
 }

@@ -84,6 +84,7 @@ func (b *coldBucket) Put(ctx context.Context, key string, body io.Reader, size i
 	info, err := b.client.PutObject(ctx, b.name, key, body, size, minio.PutObjectOptions{
 		DisableMultipart: true, DisableContentSha256: true, // the caller reads the object back
 	})
+	// S3 reports the version "null" if versioning is not enabled.
 	if info.VersionID == "null" {
 		info.VersionID = ""
 	}
@@ -161,6 +162,7 @@ func (b *coldBucket) Delete(ctx context.Context, o cold.Object, force bool) erro
 	if err == nil || !force {
 		return err
 	}
+	// Object Lock may have refused the deletion. Release the legal hold, then bypass governance retention.
 	if unlocking := b.SetLock(ctx, o, cold.Lock{}); unlocking != nil {
 		return errors.Join(err, unlocking)
 	}

@@ -164,6 +164,7 @@ func (p *Publisher) natsConn(t *Target) (*nats.Conn, error) {
 		delete(p.mu.conns, t.Name)
 	}
 	options := []nats.Option{
+		// Reconnect forever, but fail publishes while disconnected instead of buffering them.
 		nats.Name("aureole"), nats.Timeout(5 * time.Second), nats.MaxReconnects(-1), nats.ReconnectBufSize(-1),
 	}
 	switch secret := t.Secret.Reveal(); {
@@ -186,6 +187,7 @@ func (p *Publisher) send(ctx context.Context, t *Target, message []byte) error {
 	if region == "" {
 		region = "us-east-1"
 	}
+	// The endpoint is the queue URL without its path.
 	endpoint := t.URL
 	if i := strings.Index(endpoint, "://"); i >= 0 {
 		if j := strings.IndexByte(endpoint[i+3:], '/'); j >= 0 {

@@ -56,6 +56,7 @@ func (r *Replicator) LockReplica(ctx context.Context, v replication.RemoteVersio
 	if err != nil {
 		return err
 	}
+	// Lifted means that the source's hold was explicitly turned off. Merely having no hold releases nothing.
 	if l.Hold && !have.Lock.Hold || l.Lifted && have.Lock.Hold {
 		status := minio.LegalHoldEnabled
 		if l.Lifted {
@@ -69,6 +70,7 @@ func (r *Replicator) LockReplica(ctx context.Context, v replication.RemoteVersio
 	if have.Lock.Retains(l) {
 		return nil
 	}
+	// Never weaken the replica's retention: keep an active compliance mode and the later date.
 	inForce := have.Lock.Until.After(time.Now())
 	l.Compliance = l.Compliance || inForce && have.Lock.Compliance
 	if l.Until.Before(have.Lock.Until) {

@@ -269,6 +269,7 @@ func (r *Replicator) AnnotateReplica(
 		return err
 	case resp.StatusCode != http.StatusOK:
 		return annotationRefusal(resp.StatusCode, start)
+	// An ETag means that the server ignored the query and returned the object itself.
 	case resp.Header.Get("ETag") != "" || !bytes.Contains(start, []byte("<ListObjectAnnotationsOutput")):
 		return fmt.Errorf("%w: %s has no annotations", replication.ErrRefused, to.Name)
 	}
@@ -311,6 +312,7 @@ func refusal(err error) error {
 	var response minio.ErrorResponse
 	if errors.As(err, &response) {
 		switch s := response.StatusCode; {
+		// These errors are transient, despite a 4xx status.
 		case s == http.StatusRequestTimeout, s == http.StatusConflict, s == http.StatusTooManyRequests,
 			strings.Contains(response.Code, "Timeout"),
 			response.Code == "SlowDown", response.Code == "RequestTimeTooSkewed":

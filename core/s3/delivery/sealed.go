@@ -11,6 +11,7 @@ func Declaration() table.Declaration {
 	none := table.NoAuthority(ctlTarget) // only the operator stores targets
 	return table.Declaration{Prefixes: []string{ctlTarget}, Authority: none, Sealed: []table.SealedRows{{
 		Prefix: ctlTarget,
+		// Rewrite lets a master key rotation re-encrypt the target's secret.
 		Rewrite: func(key, value []byte, visit func(string, *[]byte)) ([]byte, error) {
 			if len(value) == 0 || value[0] != schema {
 				return nil, errSchema

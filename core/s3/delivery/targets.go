@@ -82,8 +82,9 @@ type row struct {
 	Sealed    []byte   `json:",omitempty"`
 	Accounts  []string `json:",omitempty"` // missing in rows of older versions
 	Bandwidth int64    `json:",omitempty"`
-	Plain     string   `json:",omitempty"`
-	Created   time.Time
+	// Plain stores Target.unprefixed.
+	Plain   string `json:",omitempty"`
+	Created time.Time
 }
 
 // RowPrefix is the key prefix of target rows.

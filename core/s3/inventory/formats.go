@@ -49,6 +49,7 @@ func (w *csvWriter) writeRow(values []any) error {
 		line = append(line, '"')
 		switch v := value.(type) {
 		case string:
+			// This column is the object key, which CSV reports URL-encode.
 			if i == keyColumns-1 {
 				v = strings.ReplaceAll(url.QueryEscape(v), "%2F", "/")
 			}
@@ -77,6 +78,7 @@ func parquetFormat(columns []column) format {
 	root, text := orderedGroup{Group: parquet.Group{}}, "message s3.inventory {"
 	for i, c := range columns {
 		node, declaration := parquet.String(), "binary %s (STRING);"
+		// The value for an empty entry reveals the column's type.
 		switch c.value(new(entry)).(type) {
 		case bool:
 			node, declaration = parquet.Leaf(parquet.BooleanType), "boolean %s;"
@@ -110,6 +112,8 @@ func (w *parquetWriter) writeRow(values []any) error {
 		if t, ok := v.(time.Time); ok {
 			v = t.UnixMilli()
 		}
+		// Parquet's definition level is 1 for an optional column that has a value. The bucket and key columns are
+		// required.
 		definition := 0
 		if i >= keyColumns && v != nil {
 			definition = 1

@@ -73,6 +73,7 @@ func (s *Service) reconcile(ctx context.Context, n object.InventoryName) (contro
 	began := time.Now()
 	result, err := s.Step(ctx, n)
 	if err != nil && !errs.OfServer(err) {
+		// An attempt of 6 ms adds a minute, so broken configurations take little worker time.
 		return controller.Result{AgainAfter: min(time.Minute+10_000*time.Since(began), time.Hour)}, nil
 	}
 	return result, err
@@ -91,6 +92,7 @@ func (s *Service) Step(ctx context.Context, n object.InventoryName) (controller.
 		return controller.Result{}, err
 	}
 	r := report{Service: s, name: n, config: c, state: before}
+	// No report is in progress.
 	if r.Started.IsZero() {
 		if wait := time.Until(due(c.Frequency, r.Last, time.Now())); wait > 0 {
 			return controller.Result{AgainAfter: min(wait, time.Hour)}, nil // the clock may be set meanwhile
@@ -101,6 +103,7 @@ func (s *Service) Step(ctx context.Context, n object.InventoryName) (controller.
 	failure := r.advance(ctx, &batch)
 	r.Failure = ""
 	if failure != nil {
+		// Discard the step's progress. Commit only the failure message, and only if it is new.
 		r.state = before
 		if r.Failure = explain(failure); r.Failure == before.Failure || ctx.Err() != nil {
 			return controller.Result{}, failure

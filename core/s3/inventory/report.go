@@ -81,6 +81,7 @@ func (r *report) writeData(ctx context.Context, batch *kv.Batch) error {
 	if err := r.mayPut(ctx, key); err != nil { // check before the expensive scan
 		return err
 	}
+	// Reserve memory from the budget for background work.
 	if err := controller.Reserve(ctx, dataMemory); err != nil {
 		return err
 	}
@@ -99,6 +100,7 @@ func (r *report) writeData(ctx context.Context, batch *kv.Batch) error {
 		}
 		r.Scanned = !more
 	}
+	// A range without entries produces no file.
 	if err := w.Close(); err != nil || size == 0 {
 		return err
 	}

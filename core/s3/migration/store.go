@@ -61,6 +61,7 @@ func (s *Store) Put(ctx context.Context, r Report) error {
 		if errors.Is(err, kv.ErrNotFound) {
 			var all []Report
 			all, err = reports(v)
+			// This is a new migration, so evict the oldest reports to make room.
 			for _, old := range all[min(len(all), maxReports-1):] {
 				b.Delete([]byte(rowReport + old.ID))
 			}
@@ -147,7 +148,9 @@ func (s *Store) Claim(ctx context.Context, c Claim) (res ClaimResult, err error)
 			r = claimRecord{Claimed: time.Now()}
 		case bucket.Owner.AccountID != c.Account:
 			return errs.New(errs.Exists, "", "another account has a bucket with this name")
+		// The migration already owns this bucket.
 		case r.BucketID == uint64(bucket.ID):
+		// A bucket that appeared around the time of a pending claim is taken to be the migration's own.
 		case c.Overwrite, r.BucketID == 0 && bucket.Created.Sub(r.Claimed).Abs() < creationTime:
 			r = claimRecord{BucketID: uint64(bucket.ID)}
 		default:

@@ -77,6 +77,7 @@ func (s *ConfigService) putAccountAccess(
 		batch.Put(accountAccessKey(account), data)
 	}
 	_, err := s.kv.Commit(ctx, kv.Control, &batch)
+	// Every cached bucket includes its account's block.
 	s.catalog.cache.clear()
 	return err
 }

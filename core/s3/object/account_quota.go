@@ -30,6 +30,7 @@ func (s *QuotaService) meterAccounts() {
 // reserveInAccount counts growth against the quotas of an account before it is committed. The caller must call done
 // with the outcome of the commit.
 func (s *QuotaService) reserveInAccount(ctx context.Context, account string, g growth) (done func(ok bool), err error) {
+	// g.parts is the bytes in incomplete multipart uploads.
 	bytesDone, err := s.accounts.Reserve(ctx, account, quota.Bytes, g.bytes+g.parts)
 	if err != nil || s.accounts.Limit(account, quota.Objects) == quota.Unlimited {
 		return bytesDone, err
@@ -48,6 +49,7 @@ func (s *QuotaService) AccountUsage(ctx context.Context, account string) (Usage,
 	err := s.catalog.scanControl(ctx, rows.AccountPrefix(account), func(_ string, value []byte) error {
 		var rec rows.Bucket
 		err := rows.Decode(value, &rec)
+		// A bucket's usage counters are in its home shard, so read each shard once.
 		home := s.catalog.shards.Bucket(rows.BucketID(rec.ID)).Home()
 		byShard[home] = append(byShard[home], rows.BucketID(rec.ID))
 		return err

@@ -149,6 +149,7 @@ func decodeGrants(data []byte) (grantList, error) {
 		return nil, nil
 	}
 	r := rows.Decoder{Rest: data}
+	// Each grant takes at least 2 bytes, which bounds the count.
 	n := r.Count(2)
 	if n > MaxGrants {
 		r.Fail("too many grants")
@@ -186,6 +187,7 @@ func (az *authorizer) toACL(ctx context.Context, l grantList, owner Owner) ACL {
 			case g.CanonicalID == owner.CanonicalID:
 				g.DisplayName = owner.DisplayName
 			case g.CanonicalID == awsExec:
+				// This is Amazon's display name for that account.
 				g.DisplayName = "za-team"
 			default:
 				if a, err := az.iam.AccountByCanonicalID(ctx, g.CanonicalID); err == nil {
@@ -279,6 +281,7 @@ func (az *authorizer) grants(ctx context.Context, in *ACLInput, owner, bucketOwn
 		g.DisplayName = ""
 		l = append(l, g)
 	}
+	// The default ACL is represented by nil.
 	if len(l) == 1 && l[0] == ownerOnly(owner)[0] {
 		return nil, nil
 	}
@@ -303,6 +306,7 @@ func (az *authorizer) checkGrants(ctx context.Context, in *ACLInput) error {
 		if g.Permission.String() == "" {
 			return errs.New(errs.Invalid, MalformedACL, "")
 		}
+		// Groups and these well-known IDs have no account to look up.
 		if g.Group != NoGroup || g.CanonicalID == awsExec || g.CanonicalID == cloudFrontLogs ||
 			g.CanonicalID == iam.AnonymousCanonicalID {
 			continue

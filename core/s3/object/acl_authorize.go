@@ -48,6 +48,7 @@ func (az *authorizer) allowedByACL(
 ) error {
 	rule := aclRuleOf(q.action)
 	list, owner := b.settings.acl, b.Owner
+	// q.owner is set for an object that is being written, and names its future owner.
 	if rule.object || q.owner != "" {
 		var err error
 		if list, owner, err = az.aclOf(ctx, b, q); err != nil {
@@ -71,6 +72,7 @@ func (az *authorizer) allowedByACL(
 			return err
 		}
 	case rule.permission != 0:
+		// nil is the default ACL, which gives only the owner full control.
 		if list == nil {
 			r.Granted = ownerOnly(owner).allows(who, rule.permission, owner.AccountID, true)
 		} else {
@@ -112,6 +114,8 @@ func (az *authorizer) writeGranted(ctx context.Context, who *iam.Principal, b *b
 	if b.ownedByRoot(who) || az.dialect.WriteGrantReplaces {
 		return true, nil
 	}
+	// ends is the account whose object or upload would be replaced or deleted. If it is unknown, look up the current
+	// version.
 	ends := q.replacedOwner
 	if ends == "" {
 		if q.action == actAbortUpload || q.action == actListParts {

@@ -14,6 +14,7 @@ func (s *ConfigService) BucketACL(ctx context.Context, who iam.Principal, bucket
 	}
 	l := b.settings.acl
 	if !b.settings.ownership.aclsEnabled() {
+		// With ACLs disabled, report the default ACL: full control for the owner.
 		l = nil
 	}
 	return s.access.toACL(ctx, l, b.Owner), nil
@@ -36,6 +37,7 @@ func (s *ConfigService) putBucketACL(ctx context.Context, who *iam.Principal, bu
 	if err != nil {
 		return err
 	}
+	// The callback checks the settings that are current at commit time; b may be stale.
 	return s.catalog.writeBucketConfig(ctx, b, ConfigACL, l.encode(), func(st *bucketConfigs) error {
 		if !st.ownership.aclsEnabled() {
 			return aclsOff()

@@ -52,6 +52,7 @@ func (s *Service) putObjectACL(
 	}
 	if b.settings.ownership.aclsEnabled() {
 		var changedVersion string
+		// updateMetadata commits the changes that the callback makes to f.
 		err = s.writer.updateMetadata(ctx, who, b, key, version, func(tx *keyTx, f found) error {
 			if err := s.access.allowed(ctx, who, tx.b, q); err != nil {
 				// the object may have changed since the first check
@@ -75,6 +76,7 @@ func (s *Service) putObjectACL(
 		})
 		return changedVersion, err
 	}
+	// ACLs are disabled, so the request is only validated and nothing is stored.
 	f, err := s.index.findObject(ctx, b, key, version)
 	if err != nil {
 		return "", s.access.hideNotFound(ctx, who, b, key, err)

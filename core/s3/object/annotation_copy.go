@@ -44,6 +44,7 @@ func (s *Service) copyAnnotations(
 	if err != nil {
 		return nil, err
 	}
+	// The copy's annotation rows are keyed by a new set ID.
 	set := rows.NewVersionID(time.Now(), rows.VersionID{})
 	all := &rows.AnnotationSet{ID: set[:]}
 	inlined := 0
@@ -71,9 +72,11 @@ func (s *Service) copyAnnotations(
 				take.compute = []checksum.Algorithm{in.ChecksumAlgorithm}
 			}
 			a := newAnnotation()
+			// The lease protects the payload's blobs from garbage collection until the commit.
 			s.Leases.AcquireWrite(a.ID)
 			c.list = append(c.list, namedAnnotation{name, a})
 			if inlined > maxCopiedInline {
+				// -1 forces even a small payload into a blob.
 				take.inline = -1
 			}
 			if err := s.bodies.ingestAnnotation(ctx, b, in.Key, set, a, &take, env.method, env.dataKey()); err != nil {

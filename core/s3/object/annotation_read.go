@@ -28,6 +28,7 @@ func (s *AnnotationService) GetAnnotation(
 func (s *AnnotationService) getAnnotation(
 	ctx context.Context, who *iam.Principal, in *AnnotationInput,
 ) (*AnnotationResult, error) {
+	// Start over if the annotation is replaced between reading its row and opening its payload.
 	for moves := 0; ; moves++ {
 		b, f, err := s.findAnnotated(ctx, who, in, actGetAnnotation, actGetVersionAnnotation)
 		if err != nil {
@@ -68,6 +69,7 @@ func (bs *dataStore) openAnnotation(
 	ctx context.Context, b *bucket, key string, r *record, a *annotation, data *kms.DataKey,
 ) (Body, error) {
 	a.salt = a.ID
+	// The payload has its own row, which holds either the bytes (FlagInline) or a list of blobs.
 	if !a.Is(rows.FlagInRecord) {
 		v, err := bs.kv.Get(ctx, b.shards.Of(key), r.PayloadRow(b.ID, key, a.ID))
 		if errors.Is(err, kv.ErrNotFound) {
@@ -80,6 +82,7 @@ func (bs *dataStore) openAnnotation(
 		}
 		a.Detail.Blobs = v.Data
 	}
+	// After a rename, the blobs still belong to the original key, which the annotation set records.
 	return bs.openBody(ctx, b, cmp.Or(r.AnnotationSet().Key, key), &a.record, nil, data, 0, a.Size)
 }
 
@@ -140,6 +143,7 @@ func (s *AnnotationService) listAnnotations(
 	return page, s.index.eachAnnotation(ctx, b, in.Key, f.record, from,
 		func(name string, a *annotation) error {
 			if !strings.HasPrefix(name, in.Prefix) {
+				// errEnough ends the iteration without an error.
 				return errEnough
 			}
 			if n := len(page.Annotations); n == in.Max {

@@ -52,11 +52,13 @@ func (bs *dataStore) ingestAnnotation(
 	ctx context.Context, b *bucket, key string, set rows.VersionID, a *annotation, src *bodySource,
 	method EncryptionMethod, data *kms.DataKey,
 ) error {
+	// A negative limit means that the caller forbids inline storage.
 	if src.inline >= 0 {
 		src.inline = bs.inlineLimit
 	}
 	if data != nil {
 		src.cipher = newBodyCipher(data, a.ID, layersOf(method))
+		// An encrypted inline payload must fit in one encrypted block.
 		src.inline = min(src.inline, src.cipher.payload())
 		a.Flags |= rows.FlagEncrypted
 		a.Detail.Enc = uint8(method)
@@ -125,6 +127,7 @@ func (tx *keyTx) releaseAnnotation(r *record, a *annotation) error {
 	}
 	v, err := tx.writer.kv.Get(tx.ctx, tx.shard(), row)
 	if errors.Is(err, kv.ErrNotFound) {
+		// A concurrent write has removed the payload; retry the transaction.
 		return errAgain
 	} else if err != nil {
 		return err
@@ -154,6 +157,7 @@ func (tx *keyTx) discardAnnotations(r *record) error {
 			return err
 		}
 		for _, a := range all {
+			// With either flag, the payload has no blobs to collect.
 			if a.Is(rows.FlagInRecord | rows.FlagInline) {
 				continue
 			}

@@ -128,9 +128,11 @@ func (wr *writer) annotate(ctx context.Context, b *bucket, f found, w *annotatio
 		return nil, err
 	}
 	a := newAnnotation()
+	// The lease protects the payload's blobs from garbage collection until the commit.
 	wr.leases.AcquireWrite(a.ID)
 	defer wr.leases.ReleaseWrite(a.ID)
 	set := f.AnnotationSet()
+	// set.Key is the object's original key if it has been renamed.
 	if err := wr.bodies.ingestAnnotation(ctx, b, cmp.Or(set.Key, key), set.VersionID(), a, w.src,
 		EncryptionMethod(f.Detail.Enc), data); err != nil {
 		return nil, err
@@ -150,6 +152,7 @@ func (wr *writer) annotate(ctx context.Context, b *bucket, f found, w *annotatio
 		}
 		if old != nil {
 			if w.in.BypassGovernance {
+				// checkUnlocked verifies that this principal may bypass governance retention.
 				tx.bypass = w.who
 			}
 			if err := tx.checkUnlocked(g.record); err != nil {
@@ -289,6 +292,7 @@ func (s *AnnotationService) deleteAnnotation(
 			return err
 		}
 		if a == nil {
+			// errNoChange makes updateMetadata succeed without a commit.
 			return errNoChange
 		}
 		if in.BypassGovernance {
@@ -323,6 +327,7 @@ func (r *textReader) Read(p []byte) (int, error) {
 
 // valid reports whether b continues a valid UTF-8 stream. It keeps an incomplete final character for the next call.
 func (r *textReader) valid(b []byte) bool {
+	// First complete the character that the previous read left unfinished.
 	for r.n > 0 && len(b) > 0 {
 		r.tail[r.n] = b[0]
 		r.n++

@@ -32,6 +32,7 @@ func (s *Service) attributes(
 		key, version); err != nil {
 		return nil, err
 	}
+	// authorizeObject reports requestErr only to an authorized caller.
 	var requestErr error
 	if max < 0 || marker < 0 {
 		requestErr = invalidArgument(
@@ -51,6 +52,7 @@ func (s *Service) attributes(
 			return res, nil
 		}
 		err = s.partsPage(ctx, b, key, f.ID, min(max, MaxListKeys), marker, res)
+		// Retry only if the part list is missing because the object was concurrently replaced or deleted.
 		if err == nil || !isMoved(err) || moves == maxMoves || !s.index.moved(ctx, b, key, f) {
 			return res, err
 		}

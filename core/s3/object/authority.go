@@ -23,6 +23,7 @@ func Declaration() table.Declaration {
 	d.Authority = []table.AuthorityRows{
 		{Prefix: rows.CtlConfig, Read: func(key, _ []byte) ([]table.Authority, error) {
 			name := keys.Decode(key[len(rows.CtlConfig):])
+			// The key holds the bucket name, then one byte for the kind of configuration.
 			return configAuthority(name.String(), BucketConfig(key[len(key)-1])), nil
 		}},
 		{Prefix: rows.CtlConfigList, Read: func(key, _ []byte) ([]table.Authority, error) {

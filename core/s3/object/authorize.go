@@ -179,7 +179,8 @@ func (az *authorizer) allowNew(ctx context.Context, who *iam.Principal, action s
 	return az.allowed(ctx, who, b, accessRequest{action: action, key: key, owner: b.ownerOfNew(who)})
 }
 
-// ownerOfNew returns the account that owns a new object that a principal writes, or "" if that is the bucket's owner.
+// ownerOfNew returns the account that owns a new object that a principal writes, or "" if ACLs are disabled, in which
+// case the bucket's owner owns it.
 func (b *bucket) ownerOfNew(who *iam.Principal) string {
 	if b.settings.ownership.aclsEnabled() {
 		return accountOf(who)
@@ -193,6 +194,7 @@ func (az *authorizer) decide(
 	ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request,
 ) error {
 	err := az.iam.Authorize(ctx, *r)
+	// Continue only for a denied read by a principal that may list the key.
 	if err == nil || q.action != actGetObject && q.action != actGetObjectVersion ||
 		az.mayList(ctx, who, b, q.key) != nil {
 		return err
@@ -239,12 +241,15 @@ func (az *authorizer) completeContext(
 			q.context["s3:versionid"] = []string{q.version}
 		}
 		switch {
+		// s3:ExistingObjectTag does not apply to these requests.
 		case q.key == "", slices.Contains(withoutExistingTags[:], q.action):
+		// The bucket policy has conditions on the object's tags, so read them now.
 		case r.Policy != nil && b.settings.tags:
 			var err error
 			if q.context, err = az.withTags(ctx, b, q); err != nil {
 				return err
 			}
+		// Read the tags lazily, in case one of the principal's policies needs them.
 		case user:
 			requested := *q // a copy, so that only the requests of IAM users escape to the heap
 			q.forUser = &requested
@@ -377,6 +382,7 @@ func (az *authorizer) withTags(ctx context.Context, b *bucket, q *accessRequest)
 	if c == nil {
 		c = map[string][]string{}
 	}
+	// Tags holds alternating keys and values.
 	for i := 0; i+1 < len(f.Detail.Tags); i += 2 {
 		iam.AddTagCondition(c, existingTag, f.Detail.Tags[i], f.Detail.Tags[i+1])
 	}

@@ -36,12 +36,14 @@ type dataStore struct {
 func (bs *dataStore) openBody(
 	ctx context.Context, b *bucket, key string, r *record, m *rows.Manifest, data *kms.DataKey, offset, length int64,
 ) (Body, error) {
+	// Data is stored in the version's record (FlagInRecord), in a separate row (FlagInline), or in blobs.
 	switch {
 	case r.Is(rows.FlagInRecord):
 		return openInline(r, r.Detail.Body, data, offset, length)
 	case r.Is(rows.FlagInline):
 		v, err := bs.kv.Get(ctx, b.shards.Of(key), rows.BodyKey(b.ID, key, r.ID))
 		if errors.Is(err, kv.ErrNotFound) {
+			// The version was replaced or deleted after r was read.
 			return nil, errMoved
 		} else if err != nil {
 			return nil, err
@@ -56,6 +58,7 @@ func (bs *dataStore) openBody(
 	body.cold = r.Cold
 	bs.leases.AcquireRead(body.reader)
 	var err error
+	// The manifest m lists the blobs part by part. Without one, the record lists them itself.
 	if r.Is(rows.FlagManifest) {
 		body.manifest = m
 		body.ordinal = m.OrdinalAt(offset)

@@ -58,6 +58,7 @@ func (c *bucketCache) put(gen uint64, b *bucket) {
 		c.m.Clear()
 	}
 	c.m.Store(b.Name, b)
+	// Check after inserting, so that a concurrent invalidation cannot be missed.
 	if c.gen.Load() != gen {
 		c.m.CompareAndDelete(b.Name, b)
 	}

@@ -29,6 +29,7 @@ func (s *BucketService) ABAC(ctx context.Context, who iam.Principal, bucket stri
 func (s *BucketService) SetABAC(ctx context.Context, who iam.Principal, bucket string, on bool) error {
 	b, err := s.access.authorizeBucket(ctx, &who, ConfigABAC.rule().put, bucket, "")
 	if err == nil {
+		// nil deletes the configuration, which disables ABAC.
 		var data []byte
 		if on {
 			data = []byte("Enabled")

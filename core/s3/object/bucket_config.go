@@ -141,6 +141,7 @@ func (st *bucketConfigs) parse(k BucketConfig, data []byte) error {
 		// Policies were checked when they were put, perhaps with another dialect. So accept what any dialect accepts.
 		any := policy.Lenience{Tenants: true, NoResource: true, SameSids: true, Repeats: true}
 		var named []byte
+		// The policy text is followed by a NUL and the IDs of the principals that it names, as JSON.
 		if data, named, _ = bytes.Cut(data, []byte{0}); len(named) > 0 {
 			if st.named, err = parseJSON[map[string]string](named); err != nil {
 				break
@@ -206,6 +207,7 @@ func decodeConfig(row []byte) (rows.BucketID, []byte, error) {
 func readConfigs(view kv.View, name string, id rows.BucketID) (*bucketConfigs, error) {
 	prefix := rows.ConfigPrefix(name)
 	it := view.Scan(kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)})
+	// st stays nil for a bucket without settings.
 	var st *bucketConfigs
 	var err error
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
@@ -216,6 +218,7 @@ func readConfigs(view kv.View, name string, id rows.BucketID) (*bucketConfigs, e
 		}
 		var owner rows.BucketID
 		var data []byte
+		// Skip rows left by an earlier bucket of the same name.
 		if owner, data, err = decodeConfig(it.Value()); err != nil || owner != id {
 			continue
 		}
@@ -320,6 +323,7 @@ func (s *ConfigService) DeleteBucketConfig(
 		err = checkPolicyOwner(&who, b, k)
 	}
 	if err == nil {
+		// A nil document deletes the row.
 		err = s.catalog.writeBucketConfig(ctx, b, k, nil, nil)
 	}
 	return failed("object.DeleteBucketConfig", bucket, err)

@@ -49,6 +49,7 @@ func (e *envelope) checkUnchanged(then, now BucketEncryption) error {
 	if err := now.admits(e.method); err != nil {
 		return err
 	}
+	// implied means that the request relied on the bucket's default.
 	if e.implied {
 		return errs.New(errs.Conflict, OperationAborted,
 			"A conflicting conditional operation is currently in progress against this resource. Please try again.")

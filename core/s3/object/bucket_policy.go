@@ -35,6 +35,7 @@ func (s *ConfigService) PutPublicAccess(
 // PolicyIsPublic reports whether the policy of a bucket grants something to everyone.
 func (s *ConfigService) PolicyIsPublic(ctx context.Context, who iam.Principal, bucket string) (bool, error) {
 	b, err := s.access.authorizeBucketConfig(ctx, &who, actGetPolicyStatus, bucket)
+	// In this compatibility dialect, a public ACL also counts, and a missing policy is not an error.
 	if err == nil && s.dialect.PolicyStatusOfACL {
 		return b.settings.public || b.settings.ownership.aclsEnabled() && b.settings.acl.public(), nil
 	}
@@ -76,6 +77,7 @@ func (s *ConfigService) putPolicy(ctx context.Context, b *bucket, data []byte, i
 			return err
 		}
 	}
+	// Store the principals' unique IDs, so that a user or role recreated under the same name gains no access.
 	named, err := s.iam.Named(ctx, doc)
 	if err != nil {
 		return err

@@ -72,6 +72,7 @@ const (
 func (s *BucketService) ResourceTags(ctx context.Context, who iam.Principal, bucket string) ([]tagging.Tag, error) {
 	b, err := s.access.authorizeBucket(ctx, &who, actListResourceTags, bucket, "")
 	if err == nil {
+		// Reload the bucket, because the cache may lack another node's latest change.
 		s.catalog.cache.drop(bucket)
 		b, err = s.catalog.bucket(ctx, bucket)
 	}

@@ -112,6 +112,7 @@ func (ct *catalog) readBucketByName(ctx context.Context, name string) (*bucket, 
 		b.settings = &bucketConfigs{}
 	}
 	b.settings.access, b.settings.hasMetrics = b.settings.access.With(account), measured
+	// Record these revisions for writeBucketConfig, which conditions its commit on them.
 	for i, k := range validationInputs {
 		if v, err := view.Get(configKey(name, k)); err == nil {
 			rev.validationInputs[i] = v.Revision
@@ -413,6 +414,7 @@ func (ct *catalog) changeBucketRecord(
 		data := rows.Encode(&rec)
 		batch.IfRevision(rows.NameKey(b.Name), v.Revision)
 		batch.Put(rows.NameKey(b.Name), data)
+		// The account's bucket list holds a second copy of the record.
 		batch.Put(rows.AccountKey(rec.Account, b.Name), data)
 		return nil
 	})

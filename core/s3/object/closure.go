@@ -148,6 +148,7 @@ func (s *Service) removeBuckets(ctx context.Context, account string) (done bool,
 	if locked > 0 && locked == len(names) {
 		return false, closure.ErrLocked
 	}
+	// The hook is called until it reports done, which takes a pass that finds no buckets.
 	return len(names) == 0, nil
 }
 
@@ -161,6 +162,7 @@ func (s *Service) removeBucket(ctx context.Context, account, name string) error 
 		}
 		return f()
 	}
+	// First finish or roll back an interrupted creation or deletion of the bucket.
 	if err := locked(nil); err != nil {
 		return err
 	}
@@ -177,6 +179,7 @@ func (s *Service) removeBucket(ctx context.Context, account, name string) error 
 	if !kept {
 		return locked(func() error { return s.Buckets.deleteIfEmpty(ctx, b) })
 	}
+	// Locked versions keep the bucket alive, but its multipart uploads are still aborted.
 	err = s.removeRows(ctx, b, rows.FamUpload, func(key string, id rows.VersionID, _ []byte) (removal, error) {
 		return func() error { return s.writer.dropUpload(ctx, b, key, id.String(), time.Time{}) }, nil
 	})
@@ -209,6 +212,7 @@ func (s *Service) removeVersions(ctx context.Context, b *bucket) (kept bool, _ e
 
 func (s *Service) removeVersion(ctx context.Context, b *bucket, key string, id rows.VersionID) error {
 	return s.writer.change(ctx, b, key, func(tx *keyTx) error {
+		// This overrides governance retention, but not compliance retention or legal holds.
 		tx.byOperator = true
 		if tx.cur != nil && tx.cur.ID == id {
 			return tx.remove()

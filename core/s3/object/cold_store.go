@@ -24,6 +24,7 @@ type blobReader interface {
 
 // openBlob opens n bytes of a blob of the object data, beginning at off.
 func (b *blobBody) openBlob(ref blobref.Ref, off, n int64) (blobReader, error) {
+	// b.cold is the ID of the copy in a remote tier; zero means that the data is local.
 	if b.cold.IsZero() {
 		return b.bodies.blobs.OpenRange(b.ctx, ref, off, n)
 	}
@@ -70,6 +71,7 @@ func (s coldStore) Version(ctx context.Context, n cold.Name) (*cold.Version, err
 	if m.parts, err = s.writer.index.storedParts(ctx, b, n.Key, f.record); err != nil {
 		return nil, err
 	}
+	// Empty and inline objects have no blobs to move.
 	if m.refs = m.parts.refs(); len(m.refs) == 0 {
 		return nil, nil
 	}
@@ -77,6 +79,7 @@ func (s coldStore) Version(ctx context.Context, n cold.Name) (*cold.Version, err
 	l := lockOf(&f.Detail)
 	v.Lock.Hold = l.Hold == HoldOn
 	if l.Retention.active(kv.TimeOf(s.writer.kv)) {
+		// Round the milliseconds up to seconds.
 		v.Lock.Until, v.Lock.Compliance = (f.Detail.LockUntil+999)/1000, l.Retention.Mode == LockCompliance
 	}
 	return v, nil
@@ -175,6 +178,7 @@ func (tx *keyTx) releaseBlobs(r *record, refs []blobref.Ref) {
 	switch {
 	case !r.Cold.IsZero():
 		tx.writer.bodies.cold.Release(&tx.batch, r.Cold, r.ID)
+	// Copies of the object may share these blobs, so release only this version's reference.
 	case r.Shared != "":
 		g := rows.Garbage{Kind: rows.GarbageShared, Bucket: tx.b.ID, ID: r.ID, Shared: r.Shared}
 		tx.batch.Put(entry, g.Encode())

@@ -65,6 +65,7 @@ func (s *UploadService) completeUpload(ctx context.Context, who *iam.Principal, 
 		}
 		// The customer's key is needed only to compute a checksum of the whole object, unless the dialect always
 		// requires it.
+		// u.Requested means that CreateMultipartUpload specified a checksum algorithm.
 		if in.Customer != nil || u.Requested || s.dialect.CompletionNeedsCustomerKey {
 			if err := u.admitCustomer(in.Customer); err != nil {
 				return err
@@ -77,6 +78,7 @@ func (s *UploadService) completeUpload(ctx context.Context, who *iam.Principal, 
 		if err != nil {
 			return err
 		}
+		// Every UploadPart rewrites the epoch row, so a concurrent part makes this commit retry.
 		tx.batch.IfRevision(rows.EpochKey(tx.b.ID, in.Key, u.id), epoch)
 		rec, state = &record{cause: eventCause{bucketconfig.EventComplete, who}}, tx.b.Versioning
 		return tx.complete(in, u, stored, rec, id)
@@ -171,10 +173,12 @@ func (tx *keyTx) complete(
 		bytes += stored[i].Size
 	}
 	tx.assignVersionID(rec, id)
+	// The parts already count against the quota, so the new object must not count as growth.
 	tx.released = bytes
 	tx.writer.endUpload(&tx.batch, tx.now, tx.b, tx.key, u, bytes)
 	enqueueGC(&tx.batch, tx.writer.kv, tx.writer.grace, left)
 	tx.putBody(rec, nil, rows.EncodeManifest(chosen))
+	// completedBefore uses this row to recognize a repeated request.
 	tx.batch.Put(rows.DoneKey(tx.b.ID, tx.key, u.id),
 		rows.Encode(&rows.CompletedUpload{ID: rec.ID[:], Parts: in.digest(), Conditions: u.Conditions}))
 	return tx.write(rec)

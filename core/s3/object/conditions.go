@@ -53,6 +53,7 @@ func (c WriteConditions) checkWrite(key string, cur *record) error {
 func (c WriteConditions) checkSince(key string, cur *record, u *upload) error {
 	var condition string
 	switch {
+	// Upload IDs and version IDs are both ordered by creation time.
 	case c.IfMatch != "" && u.id.Before(cur.ID):
 		condition = "If-Match"
 	case c.IfNoneMatch != "" &&

@@ -109,6 +109,7 @@ func (s *ConfigService) readConfigEntry(ctx context.Context, b *bucket, k Config
 		return nil, err
 	}
 	owner, data, err := decodeConfig(v.Data)
+	// The row was left by an earlier bucket of the same name.
 	if err == nil && owner != b.ID {
 		err = noSuchConfiguration()
 	}
@@ -157,6 +158,7 @@ func (s *ConfigService) DeleteConfigEntry(
 // writeConfigEntry writes a configuration, or deletes it if row is nil. It returns an error if the bucket no longer
 // exists.
 func (s *ConfigService) writeConfigEntry(ctx context.Context, b *bucket, k ConfigList, id string, row []byte) error {
+	// Invalidate this node's caches without waiting for the watch.
 	defer s.catalog.rowChanged(configEntryKey(b.Name, k, id))
 	return s.catalog.update(ctx, b, func(batch *kv.Batch) error {
 		_, rev, err := s.catalog.reread(ctx, b)
@@ -164,6 +166,7 @@ func (s *ConfigService) writeConfigEntry(ctx context.Context, b *bucket, k Confi
 			return err
 		}
 		batch.IfRevision(rows.NameKey(b.Name), rev.name)
+		// Changing an inventory configuration discards its report progress.
 		if k == NamedInventory {
 			state := InventoryName{b.Name, id}.StatePrefix()
 			batch.DeleteRange(state, keys.PrefixEnd(state))

@@ -144,6 +144,7 @@ func (in *CopyInput) checkSourceRange(d *compat.Dialect, size int64) error {
 	if in.SrcRange.Kind != RangeNone {
 		off, length, ok := in.SrcRange.resolve(size)
 		switch {
+		// Unlike a GET range, a copy range needs both ends, and both must lie within the object.
 		case ok && in.SrcRange.Kind == RangeFromTo && in.SrcRange.Last < size && off >= 0:
 		case d.CopyRangeUnsatisfied:
 			return errs.New(errs.RangeUnsatisfied, InvalidRange, "The requested range is not satisfiable")
@@ -193,6 +194,7 @@ func (s *UploadService) uploadPartCopy(ctx context.Context, who *iam.Principal, 
 		return nil, err
 	}
 	defer src.body.Close()
+	// -1 disables inline storage: parts are always stored in blobs.
 	body := bodySource{body: src.body, size: src.length, inline: -1}
 	res, err := s.storePart(ctx, b, in.Key, u, in.PartNumber, &body, key)
 	if err != nil {

@@ -69,6 +69,7 @@ func (s *BucketService) createBucket(ctx context.Context, who *iam.Principal, in
 	if err := checkTags(s.dialect, in.Tags, tagging.MaxOfBucket); err != nil {
 		return Bucket{}, err
 	}
+	// Add CloudFormation's aws: tags, which no client request may set.
 	for _, t := range tags.FromMap(preset.Of(ctx).Tags) {
 		in.Tags = append(slices.Clip(in.Tags), tagging.Tag(t))
 	}
@@ -83,6 +84,7 @@ func (s *BucketService) createBucket(ctx context.Context, who *iam.Principal, in
 	mu := s.nameLocks.of(0, in.Name)
 	mu.Lock()
 	defer mu.Unlock()
+	// Finish or roll back an interrupted creation or deletion under this name.
 	if err := s.resumeIntent(ctx, in.Name); err != nil {
 		return Bucket{}, err
 	}
@@ -144,6 +146,7 @@ func (s *BucketService) initialConfigs(
 	if in.Ownership != nil {
 		ownership = *in.Ownership
 	}
+	// A bucket without an ownership document defaults to BucketOwnerEnforced.
 	if in.Ownership != nil || ownership != OwnerEnforced {
 		docs[ConfigOwnership] = encodeOwnership(ownership)
 	}
@@ -343,6 +346,7 @@ func (s *BucketService) nameBucket(
 		if err := s.checkIntent(ctx, name, intent); err != nil {
 			return err
 		}
+		// The intent still reserves the name, so attribute the failure to the bucket limit.
 		return errs.New(errs.Limit, TooManyBuckets, "You have attempted to create more buckets than allowed").On(name)
 	}
 	return err

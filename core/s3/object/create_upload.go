@@ -64,6 +64,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 		return nil, err
 	}
 	u := &upload{id: rows.NewVersionID(kv.TimeOf(s.kv).Latest, rows.VersionID{})}
+	// Save this request's condition keys for authorizing later requests on the upload.
 	u.Class, u.Conditions = class, keptConditions(who)
 	u.Initiator, u.InitiatorID, u.InitiatorName = who.AccountID, who.CanonicalID, who.DisplayName
 	setMetadata(&u.Detail, in.Headers, in.Metadata, in.Tags)
@@ -102,6 +103,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 			return err
 		}
 		if in.StorageClass == "" {
+			// b.class is the bucket's default storage class.
 			u.Class = b.class
 		}
 		batch.Put(rows.UploadKey(b.ID, in.Key, u.id), rows.Encode(&u.Upload))

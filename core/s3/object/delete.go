@@ -47,6 +47,7 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 			return nil, err
 		}
 	}
+	// want is the internal version ID. It is zero for the current version and for "null".
 	want, err := s.index.resolve(ctx, b, in.Key, in.VersionID)
 	if err != nil {
 		return nil, err
@@ -83,6 +84,7 @@ func (tx *keyTx) deleteCurrent(res *DeleteResult, cond WriteConditions) error {
 	}
 	if tx.b.Versioning == VersioningOff {
 		if tx.cur == nil {
+			// errNoChange ends the transaction successfully without a commit.
 			return errNoChange
 		}
 		if err := tx.mayReplace(tx.deleteCause.who, actDeleteObject, tx.cur); err != nil {
@@ -117,6 +119,7 @@ func (tx *keyTx) deleteVersion(res *DeleteResult, version string, want rows.Vers
 		return tx.remove()
 	}
 	if version == rows.NullVersion && tx.cur != nil {
+		// NullBelow is the internal ID of the key's noncurrent null version, or zero.
 		want = tx.cur.NullBelow
 	}
 	if !want.IsZero() {

@@ -26,6 +26,7 @@ func (s *BucketService) deleteBucket(ctx context.Context, who *iam.Principal, na
 	if err := s.resumeIntent(ctx, name); err != nil {
 		return err
 	}
+	// Authorize again on fresh state: the bucket may have been replaced before the lock was taken.
 	s.catalog.cache.drop(name)
 	b, err := s.access.authorizeBucket(ctx, who, actDeleteBucket, name, "")
 	if err != nil {
@@ -101,6 +102,7 @@ func (s *BucketService) writeDeleteIntent(ctx context.Context, name string, id r
 	b.IfValue(rows.NameKey(name), v.Data)
 	b.IfAbsent(rows.IntentKey(name))
 	b.Put(rows.IntentKey(name), data)
+	// Deletion may use reserved space, so that it works when the metadata store is full.
 	res, err := s.kv.Commit(kv.WithReserve(ctx, kv.ReserveAll), kv.Control, &b)
 	if errors.Is(err, kv.ErrConditionFailed) {
 		err = s.intentConflict(ctx, name)
@@ -128,6 +130,7 @@ func (s *BucketService) removeBucketState(ctx context.Context, b *bucket, intent
 		batch.IfRevision(b.stateRow, state.Revision)
 		batch.IfCounterAtMost(rows.CounterKey(b.ID, rows.CntVersions), 0)
 		batch.Delete(b.stateRow)
+		// Stop billing the parts of incomplete uploads in the same commit.
 		parts, err := s.kv.Get(ctx, b.shards.Home(), b.counter(rows.CntUploadBytes))
 		if err != nil && !errors.Is(err, kv.ErrNotFound) {
 			return err

@@ -142,6 +142,7 @@ func (r *encryptReader) next(buf []byte) ([]byte, error) {
 	k, err := readUpTo(r.src, buf[n:r.c.payload()])
 	n += k
 	if err == nil {
+		// Read one byte ahead to learn whether this block is the last.
 		_, err = io.ReadFull(r.src, r.ahead[:])
 		r.isAhead = err == nil
 	}

@@ -79,6 +79,7 @@ func openEncryptedInline(r *record, data []byte, key *kms.DataKey, offset, lengt
 
 // begin moves to the stream that contains offset.
 func (b *encryptedBody) begin(r *record, m *rows.Manifest, offset int64) error {
+	// A manifest lists the object's parts. An object without one is a single stream.
 	if r.Is(rows.FlagManifest) {
 		ordinal, at := m.OrdinalAt(offset), int64(0)
 		err := m.Each(ordinal, func(o int, off int64, p *rows.Part) bool {
@@ -121,6 +122,7 @@ func (b *encryptedBody) open() error {
 			continue
 		}
 		b.c = newBodyCipher(&b.key, p.Salt, b.layers)
+		// Map the plaintext range to whole ciphertext blocks, each of which holds payload bytes of plaintext.
 		payload := int64(b.c.payload())
 		b.block, b.last = uint64(b.skip/payload), uint64((p.Size-1)/payload)
 		from := int64(b.block) * rows.EncryptedBlock
@@ -241,6 +243,7 @@ func (b *encryptedBody) Close() error {
 	}
 	b.closed = true
 	err := b.closeCurrent()
+	// Blocks are decrypted in place, so wipe the plaintext before pooling the buffer.
 	clear(b.buffer[:])
 	encryptedBlockBuffers.Put(b.buffer)
 	b.buffer, b.plain, b.sealed = nil, nil, nil

@@ -198,6 +198,7 @@ func (kr *keyring) newEnvelope(
 	if kr.kms == nil {
 		return nil, errs.New(errs.NotImplemented, "", "There is no key service")
 	}
+	// SSE-S3 uses the server-managed key.
 	id := kms.ManagedKey
 	if e.method.usesKMS() {
 		if use.KeyID == "" && !implied && kr.dialect.KMSKeyMustBeNamed {
@@ -293,6 +294,7 @@ func (n objectName) encryptionContext(client string, bucketKey bool) map[string]
 		pairs[name] += "/" + n.key
 	}
 	for k, v := range given {
+		// The client must not override the ARN that policies check.
 		if !strings.EqualFold(k, name) {
 			pairs[k] = v
 		}

@@ -14,12 +14,13 @@ type eventCause struct {
 	who   *iam.Principal
 }
 
-// Origin provides the client address, the ID and the host of a request. The Facts of a principal may implement it.
+// Origin provides the client address, the ID and the host of a request. The ContextKeys of a principal may implement
+// it.
 type Origin interface {
 	Origin() (address, request, host string)
 }
 
-// emit enqueues the notifications and replications for the transaction's change to r.
+// emit enqueues the notifications for the transaction's change to r, and records lifecycle actions for the access log.
 func (tx *keyTx) emit(c eventCause, r *record) {
 	if tx.b.settings.logging != nil {
 		tx.recordLifecycle(c.event, r)

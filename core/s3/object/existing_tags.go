@@ -19,6 +19,7 @@ var withoutExistingTags = [...]string{actPutObject, actDeleteObject, actDeleteOb
 func ReliesOnAbsentTags(s policy.Statement) bool {
 	alone := policy.Document{Statements: []policy.Statement{s}}
 	return alone.LooksAt(existingTag) && slices.ContainsFunc(withoutExistingTags[:], func(action string) bool {
+		// The statement covers the action if a pattern matches it or, with NotAction, if none does.
 		return s.NotAction != slices.ContainsFunc(s.Actions, func(pattern string) bool {
 			return policy.Matches(strings.ToLower(pattern), strings.ToLower(action))
 		})

@@ -59,6 +59,7 @@ func (s *Service) get(ctx context.Context, who *iam.Principal, in *GetInput, wit
 		if f.Detail.LockMode != 0 || f.Detail.Hold != 0 {
 			res.Lock = s.visibleLock(ctx, who, b, in.Key, f.record)
 		}
+		// Without permission to read the tags, the request succeeds but omits them.
 		if len(res.Tags) > 0 && s.access.allowVersion(ctx, who,
 			byVersion(in.VersionID, actGetObjectTagging, actGetVersionTagging), b, in.Key, in.VersionID) != nil {
 			res.Tags = nil
@@ -85,6 +86,7 @@ func (s *Service) get(ctx context.Context, who *iam.Principal, in *GetInput, wit
 		case !isMoved(err):
 			return nil, err
 		}
+		// Missing data is corruption, unless the version was concurrently replaced or moved.
 		if moves == maxMoves || !s.index.moved(ctx, b, in.Key, f) {
 			return nil, &errs.E{Kind: errs.Corrupt, Msg: "A part of the object is missing.", Err: err}
 		}
@@ -151,6 +153,7 @@ func (r *record) absentPart(d *compat.Dialect, number int) error {
 }
 
 func (r *record) slicePart(d *compat.Dialect, number int, m *rows.Manifest, res *GetResult) error {
+	// An object that was not uploaded in parts counts as a single part.
 	if !r.Is(rows.FlagMultipart) || m == nil {
 		if number != 1 {
 			return r.absentPart(d, number)

@@ -63,6 +63,7 @@ func (s *UploadService) getPart(ctx context.Context, who *iam.Principal, in *Get
 	if err := errors.Join(checkKey(in.Key), checkPartNumber(in.PartNumber)); err != nil {
 		return nil, err
 	}
+	// Retry if the part is replaced or deleted while it is being opened.
 	for moves := 0; ; moves++ {
 		res, err := s.readPart(ctx, who, b, in)
 		if err == nil || !isMoved(err) {

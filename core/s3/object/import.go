@@ -233,6 +233,7 @@ func (s *ImportService) List(ctx context.Context, bucket string, source uint64, 
 		return page, failed("object.ListImported", bucket, err)
 	}
 	family, current := byte(rows.FamObject), rows.BucketPrefix(rows.FamObject, b.ID)
+	// The listing is still among the noncurrent versions. When they run out, the next page starts on the current ones.
 	if !bytes.HasPrefix(from, current) {
 		family, page.Next = rows.FamVersion, current
 	}

@@ -25,6 +25,7 @@ func (s *ImportService) put(ctx context.Context, b *bucket, in *ImportInput, bod
 		if err != nil {
 			return false, err
 		}
+		// This was only a check, so release the reservation.
 		done(false)
 	}
 	rec := &record{Version: rows.Version{
@@ -53,6 +54,8 @@ func (s *ImportService) put(ctx context.Context, b *bucket, in *ImportInput, bod
 		if err != nil {
 			return err
 		}
+		// An equal stamp under another ID means that another request imported this version. An equal ID means that our
+		// own commit succeeded.
 		if repeated = old != nil && old.ID != rec.ID && old.stamp() == rec.stamp(); repeated ||
 			old != nil && old.ID == rec.ID {
 			return errNoChange
@@ -107,6 +110,7 @@ func (w *importWriter) write(ctx context.Context, rec *record, in *ImportInput, 
 		rec.Flags |= rows.FlagEncrypted
 		maskETag(w.env.method, &w.env.key, &rec.MD5)
 	}
+	// Store the source's ETag only if it differs from the computed one.
 	if rec.ETag() != in.ETag {
 		rec.Import.ETag = in.ETag
 	}
@@ -189,6 +193,7 @@ func (tx *keyTx) imported(in *ImportInput) (old *record, err error) {
 	if old.stamp().Source != in.Source && (!in.Overwrite || in.Action != ImportPut) {
 		return nil, errs.New(errs.Exists, "", "The target has a version with this ID that is not from this source.")
 	}
+	// Imports bypass governance retention, acting as the bucket owner's root user.
 	tx.bypass = new(rootOf(tx.b.Owner))
 	return old, nil
 }
@@ -237,6 +242,7 @@ func (tx *keyTx) changeImported(in *ImportInput) error {
 // insert adds r to the key's versions in version ID order, and deletes old unless old is nil. The row of the current
 // version is always written, because other transactions rely on its revision to notice a new noncurrent version.
 func (tx *keyTx) insert(r, old *record) error {
+	// Find the ID of the key's null version. If it ends up noncurrent, the current version records it in NullBelow.
 	var null rows.VersionID
 	switch {
 	case r.Is(rows.FlagNull):
@@ -261,6 +267,7 @@ func (tx *keyTx) insert(r, old *record) error {
 			other = next
 			if next != nil {
 				tx.batch.IfRevision(row, rev)
+				// next is newer than r and becomes current, so its noncurrent row is deleted.
 				if r.ID.Before(next.ID) {
 					tx.batch.Delete(row)
 				}
@@ -280,6 +287,7 @@ func (tx *keyTx) insert(r, old *record) error {
 	}
 	tx.batch.Put(tx.row, current.Encode())
 	if r.Import != nil && r.Import.ID != "" {
+		// The alias maps the source's version ID to the internal one.
 		tx.batch.Put(rows.AliasKey(tx.b.ID, tx.key, r.Import.ID), r.ID[:])
 	}
 	tx.count(r, 1)

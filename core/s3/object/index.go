@@ -87,6 +87,7 @@ func (ix *index) findID(ctx context.Context, b *bucket, key, version string, wan
 		if version != "" {
 			id := want
 			if version == rows.NullVersion {
+				// NullBelow is the internal ID of the key's noncurrent null version, or zero.
 				id = cur.NullBelow
 			}
 			if !id.IsZero() {

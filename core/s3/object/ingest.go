@@ -62,6 +62,7 @@ func (bs *dataStore) ingest(ctx context.Context, src *bodySource, pl *blobPlacer
 	if err != nil {
 		return nil, err
 	}
+	// Only bodies that may need blobs count toward the limit on concurrent uploads.
 	if src.size < 0 || src.size > int64(src.inline) {
 		if bs.pools.uploads.Add(1) > int64(bs.maxUploads) {
 			bs.pools.uploads.Add(-1)
@@ -102,6 +103,7 @@ func (bs *dataStore) ingestEncrypted(
 		in.inline = src.cipher.encryptBlock(slices.Grow(in.inline, src.cipher.overhead()), 0, true)
 		return nil
 	}
+	// r hashes the plaintext, so the calls below get no hasher.
 	r := &encryptReader{src: src.body, c: src.cipher, h: h, limit: src.sizeLimit()}
 	sealed := bodySource{body: r, size: src.size, maxSize: math.MaxInt64, inline: src.inline}
 	if src.inline >= 0 {
@@ -120,6 +122,7 @@ func (bs *dataStore) ingestEncrypted(
 
 // sizeLimit returns the maximum size of an object whose size is unknown.
 func (src *bodySource) sizeLimit() int64 {
+	// MaxInt64 lifts the PutObject limit, for imports and for ciphertext. Other values can only lower it.
 	if src.maxSize <= 0 || src.maxSize > MaxPutSize && src.maxSize != math.MaxInt64 {
 		return MaxPutSize
 	}
@@ -318,6 +321,7 @@ func (bs *dataStore) ingestUnknownSize(
 		switch {
 		case n == 0:
 			return nil
+		// err can only be io.EOF here: the whole body arrived in the first buffer.
 		case len(in.pieces) == 0 && n <= src.inline && err != nil:
 			in.size, in.inline = int64(n), bytes.Clone(buf[:n])
 			return nil

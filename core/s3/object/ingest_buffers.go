@@ -36,6 +36,7 @@ var errBusy = &errs.E{Kind: errs.Unavailable, Reason: "SlowDown", Msg: "Please r
 func (p *bodyPools) buffer(size int64) []byte {
 	switch {
 	case size <= shortLen:
+	// The increment claims a large buffer for the cases below. If none is left, use a short one.
 	case p.largeInUse.Add(1) > maxLargeBuffers:
 		p.largeInUse.Add(-1)
 	case size <= mediumLen:
@@ -73,6 +74,7 @@ func (p *bodyPools) hasher(algs []checksum.Algorithm) *checksum.MultiHasher {
 			return h
 		}
 	}
+	// true adds MD5, which the ETag needs.
 	return checksum.NewMultiHasher(true, algs...)
 }
 

@@ -58,6 +58,7 @@ func (tx *keyTx) mayKeep(who *iam.Principal, source string, r *record) error {
 		if err != nil {
 			return err
 		}
+		// As in PutObject, bucket-owner-full-control needs no s3:PutObjectAcl.
 		if l.addConditions(conditions, owner, b.Owner) != cannedBucketOwnerFull {
 			further = append(further, actPutObjectACL)
 		}
@@ -85,6 +86,7 @@ func storageConditions(r *record) map[string][]string {
 			c[key] = []string{value}
 		}
 	}
+	// Class 0 is STANDARD, which needs no header.
 	if r.Class != 0 {
 		set("s3:x-amz-storage-class", storageclass.Name(r.Class))
 	}

@@ -71,6 +71,7 @@ func (s *BucketService) resumeIntent(ctx context.Context, name string) error {
 		} else if err != nil {
 			return err
 		}
+		// Shared means that other nodes use the metadata store. A single node has nobody to wait for.
 		if !s.leases.Shared() || try == tries {
 			return s.resolveIntent(ctx, name, v)
 		}
@@ -184,6 +185,7 @@ func (s *BucketService) purge(ctx context.Context, id rows.BucketID) error {
 }
 
 func (s *BucketService) purgeShard(ctx context.Context, shard kv.Shard, id rows.BucketID) error {
+	// Parts are always deleted page by page, because their blobs must be queued for garbage collection.
 	paged := []byte{rows.FamPart}
 	if kv.DatabaseOf(s.kv) != nil { // an external database deletes a range row by row, which blocks the shard's commits
 		paged = append(paged, rows.FamUpload, rows.FamEpoch, rows.FamDone, rows.FamAlias)

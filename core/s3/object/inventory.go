@@ -24,6 +24,7 @@ func (n InventoryName) Row() []byte { return configEntryKey(n.Bucket, NamedInven
 // StatePrefix returns the key prefix of the rows that package inventory keeps about the configuration. They are deleted
 // when the configuration is replaced or deleted.
 func (n InventoryName) StatePrefix() []byte {
+	// The NUL keeps one ID's prefix from matching a longer ID.
 	return configEntryKey(n.Bucket, inventoryState, n.ID+"\x00")
 }
 
@@ -77,6 +78,7 @@ func (s *Service) ScanInventory(
 	if err != nil {
 		return nil, false, err
 	}
+	// Starting with done set makes the lister skip noncurrent versions.
 	l := versionLister{
 		in: &ListVersionsInput{Prefix: c.Prefix, KeyMarker: at.Key}, b: b, max: MaxListKeys, page: &ListVersionsPage{},
 		owners: owners{access: s.access, ctx: ctx, b: b}, done: c.Versions != "All",
@@ -98,6 +100,7 @@ func (s *Service) ScanInventory(
 		if b.settings.ownership.aclsEnabled() && malformed == nil {
 			e.Grants, malformed = decodeGrants(r.Detail.ACL)
 		}
+		// Expand the default ACL, stored as nil, to the owner's full-control grant.
 		e.Grants = grantList(e.Grants).explicit(e.Owner)
 		entries = append(entries, e)
 	}

@@ -93,6 +93,7 @@ func (tx *keyTx) committed() bool {
 func (tx *keyTx) commit() error {
 	tx.batch.IfRevision(tx.b.stateRow, tx.b.revision)
 	tx.batch.IfRevision(tx.row, tx.curRev)
+	// Add any storage tiering work that the batch's changes call for.
 	if err := tx.writer.bodies.cold.Enqueue(tx.ctx, &tx.batch, tx.b.ID, tx.key); err != nil {
 		return err
 	}
@@ -104,6 +105,7 @@ func (tx *keyTx) commit() error {
 		return err
 	}
 	_, err = tx.writer.kv.Commit(tx.ctx, tx.shard(), &tx.batch)
+	// Keep the quota reservation if the commit succeeded or may have.
 	done(err == nil || !outcomeKnown(err))
 	if err == nil {
 		tx.writer.outbox.Committed(tx.enqueued)

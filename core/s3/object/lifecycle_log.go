@@ -40,6 +40,7 @@ func (tx *keyTx) recordLifecycle(e bucketconfig.Event, r *record) {
 		At: tx.now.Latest, Bucket: tx.b.Name, Key: tx.key, VersionID: r.versionID(tx.b.Versioning), Size: r.Size,
 	}
 	switch e {
+	// a.What is already LifecycleExpired, the zero value.
 	case bucketconfig.EventExpired:
 	case bucketconfig.EventExpiredMarker:
 		a.What = LifecycleMarked

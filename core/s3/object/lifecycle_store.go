@@ -136,6 +136,7 @@ func (s *lifecycleStore) applyAtomically(
 		acts = append(acts, tx.lifecycleActions...)
 		all.Conds = append(all.Conds, tx.batch.Conds...)
 		for _, o := range tx.batch.Ops {
+			// A commit may change a key only once, so Add merges the deltas of each counter.
 			if o.Kind == kv.OpAdd {
 				all.Add(o.Key, o.Delta)
 			} else {
@@ -203,6 +204,7 @@ func (tx *keyTx) applyLifecycle(item lifecycle.Item) (lifecycle.Result, error) {
 		}
 		return lifecycle.Result{Expired: 1}, nil
 	case action.Move:
+		// Move the version's metered bytes from the old storage class to the new one.
 		tx.count(r, -1)
 		r.Class = action.Class
 		tx.count(r, 1)

@@ -38,6 +38,7 @@ func (s *Service) List(ctx context.Context, who iam.Principal, in *ListInput) (*
 func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (*ListPage, error) {
 	b, err := s.catalog.bucket(ctx, in.Bucket)
 	if err != nil {
+		// An unauthorized caller gets AccessDenied instead of learning that the bucket is missing.
 		_, denied := s.access.authorizeBucket(ctx, who, actListBucket, in.Bucket, "")
 		return nil, cmp.Or(denied, err)
 	}
@@ -60,10 +61,12 @@ func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (
 	}
 	l.acquireBuffer(&s.pages)
 	query := pageQuery{b.ID, b.shards.Home(), 0, in.Prefix, in.Delimiter, in.StartAfter, max}
+	// Always open one snapshot, even for an empty page, to check that the bucket still exists.
 	for views := 0; views == 0 || l.next != nil; views++ {
 		var cached *ListPage
 		err := s.catalog.read(ctx, b, func(view kv.View) error {
 			if views == 0 {
+				// The commit index is part of the cache key, so any write to the shard invalidates cached pages.
 				query.index = view.Index()
 				cached = s.prefixPages.get(query)
 			}

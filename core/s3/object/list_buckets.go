@@ -56,6 +56,7 @@ func (s *BucketService) listBuckets(
 			break
 		}
 		b := toBucket(&rec, string(it.Key()[len(head):]))
+		// A bucket without a stored region is in the server's region.
 		if region := b.Region; in.Region != "" && in.Region != region && (region != "" || in.Region != s.region) {
 			continue
 		}

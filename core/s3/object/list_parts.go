@@ -36,6 +36,7 @@ func (s *UploadService) listParts(ctx context.Context, who *iam.Principal, in *L
 	if max == 0 || in.After >= MaxParts {
 		return page, nil
 	}
+	// Read one extra part to learn whether the page is truncated.
 	parts, _, err := s.index.uploadParts(ctx, b, in.Key, u.id, in.After+1, max+1)
 	if err != nil {
 		return nil, err

@@ -60,6 +60,7 @@ func uploadsFrom(b rows.BucketID, in *ListUploadsInput) []byte {
 		return rows.BucketPrefix(rows.FamUpload, b)
 	}
 	if bytes.HasPrefix([]byte(in.KeyMarker), []byte(in.Prefix)) {
+		// rollUp returns the common prefix that the key belongs to, or nil.
 		if cp := rollUp([]byte(in.KeyMarker), []byte(in.Prefix), []byte(in.Delimiter)); cp != nil {
 			return keys.PrefixEnd(keys.AppendStringPrefix(rows.BucketPrefix(rows.FamUpload, b), string(cp)))
 		}

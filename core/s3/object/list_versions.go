@@ -72,6 +72,7 @@ func (s *Service) listVersions(
 ) (*ListVersionsPage, error) {
 	b, err := s.catalog.bucket(ctx, in.Bucket)
 	if err != nil {
+		// An unauthorized caller gets AccessDenied instead of learning that the bucket is missing.
 		_, denied := s.access.authorizeBucket(ctx, who, actListVersions, in.Bucket, "")
 		return nil, cmp.Or(denied, err)
 	}
@@ -259,6 +260,7 @@ func (l *versionLister) versionsOf(ctx context.Context, key string, cur *record)
 func (l *versionLister) afterMarker(cur *record) func(r *record) bool {
 	marker := l.marker
 	if l.in.VersionIDMarker == rows.NullVersion {
+		// NullBelow is the internal ID of the key's noncurrent null version, or zero.
 		marker = cur.NullBelow
 		if cur.Is(rows.FlagNull) {
 			marker = cur.ID

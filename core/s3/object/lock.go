@@ -12,7 +12,7 @@ import (
 )
 
 // Object Lock: a version with an active retention or a legal hold cannot be deleted. Every deletion of a version, for
-// whatever reason, calls keyTx.releaseVersion, which calls unlocked.
+// whatever reason, calls keyTx.releaseVersion, which calls checkUnlocked.
 
 const (
 	actGetRetention     = "s3:GetObjectRetention"
@@ -168,6 +168,7 @@ func (tx *keyTx) checkUnlocked(r *record) error {
 	if l.Hold == HoldOn {
 		return protected()
 	}
+	// byOperator is set while the operator deletes the account.
 	if !l.Retention.active(tx.now) || tx.byOperator && l.Retention.Mode == LockGovernance {
 		return nil
 	}
@@ -177,6 +178,7 @@ func (tx *keyTx) checkUnlocked(r *record) error {
 // checkBypassRetention returns an error unless the principal of the transaction may and wants to bypass an active
 // retention.
 func (tx *keyTx) checkBypassRetention(r Retention) error {
+	// tx.bypass is the principal that asked to bypass governance retention, if any.
 	if r.Mode != LockGovernance || tx.bypass == nil {
 		if tx.now.Untrusted != nil && r.Until.Before(tx.now.Latest) {
 			return errs.New(errs.Denied, AccessDenied, "Access Denied because object protected by object lock. "+

@@ -41,6 +41,7 @@ func (s *ConfigService) putLockConfig(ctx context.Context, who *iam.Principal, n
 	if err := c.validate(s.dialect); err != nil {
 		return err
 	}
+	// The account's retention-days quota limits compliance retention, including a default one.
 	if err := s.quotas.checkRetention(b, Retention{}, c.retention(time.Now())); err != nil {
 		return err
 	}

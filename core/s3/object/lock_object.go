@@ -37,6 +37,7 @@ func (s *Service) putRetention(ctx context.Context, who *iam.Principal, in *Rete
 		}
 		next.Until = next.Until.Truncate(time.Millisecond)
 	}
+	// updateMetadata commits the changes that the callback makes to f.
 	return s.writer.updateMetadata(ctx, who, b, in.Key, in.VersionID, func(tx *keyTx, f found) error {
 		if in.BypassGovernance {
 			tx.bypass = who
@@ -54,6 +55,7 @@ func (s *Service) putRetention(ctx context.Context, who *iam.Principal, in *Rete
 		l.Retention = next
 		setLock(&f.Detail, l)
 		tx.emit(eventCause{bucketconfig.EventRetained, who}, f.record)
+		// Retention needs no change timestamp: between replicas the stricter one wins, not the later.
 		tx.replicateChange(f.record, nil)
 		return nil
 	})

@@ -60,6 +60,7 @@ func (s *ConfigService) putLoggingConfig(ctx context.Context, who iam.Principal,
 	if err != nil {
 		return err
 	}
+	// The dialect flags here imitate other S3 servers. With none set, the behavior is Amazon's.
 	if s.dialect.LoggingByOwner && who.AccountID != b.Owner.AccountID {
 		return errs.New(errs.Denied, AccessDenied, "Access Denied").On(bucket)
 	}
@@ -90,6 +91,7 @@ func (s *ConfigService) putLoggingConfig(ctx context.Context, who iam.Principal,
 		e := errs.New(errs.Denied, CrossLocationLogging, "Cross S3 location logging not allowed. ")
 		e.Kind = errs.Conflict
 		e.Detail = map[string]string{"TargetBucketLocation": to}
+		// Amazon omits the source location for us-east-1.
 		if from != firstRegion {
 			e.Detail["SourceBucketLocation"] = from
 		}
@@ -149,6 +151,7 @@ func (s *Service) deliverLog(ctx context.Context, l *Logging, key string, record
 		return errs.New(errs.Denied, AccessDenied,
 			"Neither the policy nor the ACL of the target bucket allows log delivery").On(l.Target)
 	}
+	// Delivery is authorized above; the write itself runs as the target owner's root user.
 	owner := iam.Principal{AccountID: b.Owner.AccountID, CanonicalID: b.Owner.CanonicalID,
 		DisplayName: b.Owner.DisplayName, ARN: "arn:aws:iam::" + b.Owner.AccountID + ":root", UserID: b.Owner.AccountID,
 		Root: true}

@@ -48,6 +48,7 @@ func (s *QuotaService) Stock(ctx context.Context, r meter.Resource) (*meter.Stoc
 }
 
 func (b *bucket) totalBytes(v kv.View) (int64, error) {
+	// If the bucket has been deleted, this yields the kv.ErrNotFound that the usage ledger expects.
 	_, deleted := v.Get(b.stateRow)
 	versions, err := controlstore.Counter(v, b.bytes)
 	parts, unread := controlstore.Counter(v, b.counter(rows.CntUploadBytes))
@@ -60,6 +61,7 @@ func (b *bucket) countClasses(
 	ctx context.Context, v kv.View, from []byte, deadline time.Time, found map[string]int64,
 ) (next []byte, err error) {
 	for _, family := range []byte{rows.FamObject, rows.FamVersion} {
+		// A key's first byte is its family. Skip the family that was finished before the resume key.
 		if from != nil && from[0] != family {
 			continue
 		}

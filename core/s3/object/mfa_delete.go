@@ -39,6 +39,7 @@ func (b *bucket) checkMFADelete(who *iam.Principal) error {
 
 func (b *bucket) requireOwnerMFA(who *iam.Principal) error {
 	switch {
+	// The MFA code must come with this request; an MFA-authenticated session is not enough.
 	case !who.SentCode:
 		return errs.New(errs.Denied, AccessDenied, "Mfa Authentication must be used for this request")
 	case !who.Root || who.AccountID != b.Owner.AccountID:
@@ -49,6 +50,7 @@ func (b *bucket) requireOwnerMFA(who *iam.Principal) error {
 
 // planMFADelete sets MFA delete in the new state of a bucket, if the principal may change the versioning.
 func (b *bucket) planMFADelete(who *iam.Principal, p *rows.BucketState, to MFADelete) error {
+	// MFA delete is off and stays off, so no code is needed. MFADeleteUnset keeps the current setting.
 	if b.MFADelete != MFADeleteEnabled && to != MFADeleteEnabled {
 		p.MFADelete = uint8(cmp.Or(to, b.MFADelete))
 		return nil

@@ -51,6 +51,7 @@ func (s *ConfigService) putNotifications(
 		}
 	}
 	if len(n.Targets) == 0 {
+		// A nil document deletes the configuration.
 		return s.catalog.writeBucketConfig(ctx, b, ConfigNotification, nil, nil)
 	}
 	return s.putJSON(ctx, who, bucket, ConfigNotification, n)

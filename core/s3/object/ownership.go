@@ -120,6 +120,7 @@ func (az *authorizer) findOwner(ctx context.Context, b *bucket, account string) 
 		return Owner{AccountID: anonymousAccount, CanonicalID: iam.AnonymousCanonicalID}, nil
 	}
 	a, err := az.iam.Account(ctx, account)
+	// An object can outlive its owner's account, so a missing account is not an error.
 	if !errors.Is(err, iam.ErrUnreadable) {
 		err = nil
 	}
@@ -222,6 +223,7 @@ func (b *bucket) isNoopACL(in *ACLInput) bool {
 // sameAsOwner reports whether a document grants full control to the owner and nothing else. Clients that read an ACL
 // and write it back send that.
 func sameAsOwner(in *ACLInput, owner Owner) bool {
+	// ByName marks grants that came from x-amz-grant headers instead of a document.
 	return in.Given && !in.ByName && (in.Owner == "" || in.Owner == owner.CanonicalID) && len(in.Grants) == 1 &&
 		in.Grants[0].Group == NoGroup && in.Grants[0].CanonicalID == owner.CanonicalID &&
 		in.Grants[0].Permission == PermFullControl

@@ -53,5 +53,6 @@ func (s *UploadService) toUpload(ctx context.Context, b *bucket, key string, u *
 
 // partsEnd returns a key that sorts after all parts of an upload.
 func partsEnd(b rows.BucketID, key string, id rows.VersionID) []byte {
+	// Three 0xFF bytes sort after any part number.
 	return append(rows.KeyWithID(rows.FamPart, b, key, id), 0xFF, 0xFF, 0xFF)
 }

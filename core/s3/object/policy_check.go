@@ -59,6 +59,7 @@ func checkStatement(name string, st *policy.Statement, unfit bool) error {
 	if st.NotPrincipal && st.Effect == policy.Allow {
 		return malformedPolicy("Allow with NotPrincipal is not allowed.")
 	}
+	// Determine whether the resources can match objects, the bucket, or both. NotResource may match either.
 	onObjects, onBucket := st.NotResource, st.NotResource
 	for _, r := range st.Resources {
 		// The bucket name may be a pattern. That it matches other buckets, too, has no effect.

@@ -89,6 +89,7 @@ func checkConditions(st *policy.Statement, onObjects, onBucket bool) error {
 		if !ours {
 			continue
 		}
+		// knowing lists the actions that support the key.
 		knowing, limited := conditionActions(key)
 		if !limited {
 			continue

@@ -108,6 +108,7 @@ func (r *record) setBody(in *storedBody) (chunks [][]byte) {
 		r.Detail.Body = in.inline
 	case len(in.inline) > 0:
 		r.Flags |= rows.FlagInline
+	// A manifest holds the blob list in separate rows, called chunks.
 	case len(in.pieces) > maxInlineBlobRefs:
 		r.Flags |= rows.FlagManifest
 		return rows.EncodeManifest([]rows.Part{

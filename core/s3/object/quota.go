@@ -208,6 +208,7 @@ func (s *QuotaService) Space(ctx context.Context, bucket string) (used, availabl
 		return 0, 0, err
 	}
 	available = blobpool.CapacityOf(s.blobs.Ring(), s.blobs.Usage()).Available
+	// u.Bytes is the bucket's quota; 0 means none.
 	if u.Bytes > 0 {
 		available = min(available, u.Bytes-u.Used.Bytes)
 	}
@@ -258,6 +259,7 @@ func (s *QuotaService) usage(ctx context.Context, home kv.Shard, buckets ...rows
 			for ok := it.First(); ok && err == nil; ok = it.Next() {
 				var n int64
 				n, err = kv.DecodeCounter(it.Value())
+				// The key's last byte identifies the counter.
 				sums[it.Key()[len(it.Key())-1]] += n
 			}
 			err = errors.Join(err, it.Close())

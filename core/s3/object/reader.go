@@ -134,6 +134,7 @@ func (rd *reader) openOrProbeSource(
 		src.probed = probe && f.Size > 0 && !f.Is(rows.FlagInRecord|rows.FlagInline)
 		get.Range = in.SrcRange
 		if src.probed {
+			// This is the range bytes=0-0.
 			get.Range = Range{Kind: RangeFromTo}
 		}
 		res := &GetResult{Length: src.f.Size}
@@ -142,12 +143,14 @@ func (rd *reader) openOrProbeSource(
 			src.body, src.length = res.Body, res.Length
 			break
 		}
+		// Retry only if the data is missing because the source was concurrently replaced or moved.
 		if kind := kindOf(err); kind != errs.Corrupt && !isMoved(err) || moves == maxMoves ||
 			!rd.index.moved(ctx, b, in.SrcKey, src.f) {
 			return nil, err
 		}
 	}
 	b := src.bucket
+	// A CopyObject that keeps the source's tags needs permission to read them.
 	if len(src.f.Detail.Tags) > 0 && !in.ReplaceTags && in.UploadID == "" && !in.forReplica {
 		if err := rd.access.allowVersion(ctx, who,
 			byVersion(in.SrcVersionID, actGetObjectTagging, actGetVersionTagging), b, in.SrcKey,

@@ -73,6 +73,7 @@ func metadataOf(d *rows.Detail) []Meta {
 		return nil
 	}
 	out := make([]Meta, 0, len(d.Meta)/2)
+	// Meta holds alternating names and values.
 	for i := 0; i+1 < len(d.Meta); i += 2 {
 		out = append(out, Meta{Name: d.Meta[i], Value: d.Meta[i+1]})
 	}

@@ -181,6 +181,7 @@ func (r *bucketRecovery) add(ctx context.Context, view kv.View, key string, valu
 	case have.Modified == v.Modified && have.ETag() == v.ETag():
 		r.result.Present++
 		return nil
+	// A different object has this version ID, such as a newer null version.
 	default:
 		r.result.Skipped++
 		return nil

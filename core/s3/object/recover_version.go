@@ -32,6 +32,7 @@ func (r *bucketRecovery) load(ctx context.Context, view kv.View, v *savedVersion
 	if v.parts, err = r.saved.storedParts(ctx, r.from, v.key, &v.record); err != nil {
 		return err
 	}
+	// Data in a remote tier is read from there, not from the backup.
 	if v.Cold.IsZero() {
 		r.refs = append(r.refs, v.parts.refs()...)
 	}
@@ -109,6 +110,7 @@ func (r *bucketRecovery) write(ctx context.Context, v *savedVersion) (err error)
 		if have, err := wr.index.findOrNil(ctx, tx.b, v.name()); have != nil || err != nil {
 			return cmp.Or(err, errOccupied)
 		}
+		// A restored delete marker must not hide the current version.
 		if rec.Is(rows.FlagMarker) && tx.cur != nil && tx.cur.ID.Before(rec.ID) {
 			return errOccupied
 		}
@@ -122,6 +124,7 @@ func (r *bucketRecovery) write(ctx context.Context, v *savedVersion) (err error)
 		}
 		return tx.insert(rec, nil)
 	})
+	// Free the inline payloads, since v stays in memory with its batch.
 	v.annotations = nil
 	if err != nil {
 		wr.bodies.dropUnlessCommitted(ctx, err, c.written)

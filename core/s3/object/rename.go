@@ -43,6 +43,7 @@ func (s *Service) rename(ctx context.Context, who *iam.Principal, in *RenameInpu
 			return err
 		}
 	}
+	// Conditions on the destination's ETag or time reveal those values, so they require read permission.
 	if c := &in.Conditions; len(c.IfMatch) > 0 || !c.IfModifiedSince.IsZero() || !c.IfUnmodifiedSince.IsZero() ||
 		slices.ContainsFunc(c.IfNoneMatch, func(etag string) bool { return etag != "*" }) {
 		if err := s.access.allow(ctx, who, actGetObject, b, in.Key); err != nil { // see mayCompare
@@ -77,6 +78,7 @@ func (tx *keyTx) rename(who *iam.Principal, in *RenameInput) error {
 	}
 	token := ""
 	if in.Token != "" {
+		// The renamed object stores the token with its source key, to recognize a repeated request.
 		token = in.Token + "\x00" + in.Source
 		if again, err := tx.renamedBefore(in.Token, token); again || err != nil {
 			if again {
@@ -101,6 +103,7 @@ func (tx *keyTx) rename(who *iam.Principal, in *RenameInput) error {
 	if err := tx.mayReplace(who, actPutObject, tx.cur); err != nil {
 		return err
 	}
+	// Authorize the tags, ACL and encryption that carry over to the new key.
 	if err := tx.mayKeep(who, in.Source, src.cur); err != nil {
 		return err
 	}
@@ -173,6 +176,7 @@ func (tx *keyTx) moveBody(src *keyTx, rec *record) error {
 		return nil
 	}
 	if !rec.Upload.IsZero() {
+		// Delete the old key's idempotency record for CompleteMultipartUpload.
 		tx.batch.Delete(rows.DoneKey(tx.b.ID, src.key, rec.Upload))
 	}
 	switch {
@@ -203,6 +207,7 @@ func (tx *keyTx) moveBody(src *keyTx, rec *record) error {
 		rec.Detail.OriginalKey = ""
 		return nil
 	}
+	// This row leads from the original key, which the blobs name, to the object's current key.
 	tx.batch.Put(rec.MovedRow(tx.b.ID), []byte(tx.key))
 	return nil
 }

@@ -45,6 +45,7 @@ func (s *replicaStore) accept(
 		return &replication.Receipt{State: replication.Equal}, s.removeMarker(ctx, b, a)
 	}
 	receipt, err := s.update(ctx, b, a)
+	// Continue only if the version is missing and the step is StepPrepare or StepPut.
 	if err != nil || receipt.State != replication.Missing ||
 		a.Step == replication.StepCompare || a.Step == replication.StepUpdate {
 		return receipt, err
@@ -72,6 +73,7 @@ func (s *replicaStore) update(ctx context.Context, b *bucket, a *replication.Acc
 			return errNoChange
 		case have == nil:
 			receipt.Conflict = tx.deletionConflict(&a.Record.Version)
+			// Try the admission checks on a scratch record. errNoChange ends the transaction without a commit.
 			return cmp.Or(tx.admitReplica(new(record), a), errNoChange)
 		case !sameContent(&have.Version, &a.Record.Version):
 			return otherVersion()
@@ -177,6 +179,7 @@ func (s *replicaStore) prepare(ctx context.Context, b *bucket, a *replication.Ac
 		if err != nil {
 			return nil, err
 		}
+		// This was only an early quota check, so release the reservation.
 		done(false)
 	}
 	// If the original is not encrypted, the default of the destination applies. Source: S3 User Guide, "How default
@@ -235,6 +238,7 @@ func (s *replicaStore) create(ctx context.Context, w *importWriter, a *replicati
 // writeReplica stores object data with the original's part sizes, and verifies it. rec keeps the ETag and the checksums
 // of the original, although it has a different data key.
 func (w *importWriter) writeReplica(ctx context.Context, rec *record, o *replication.Offer, body io.Reader) error {
+	// With SSE-KMS the original's ETag is not an MD5, so it cannot be verified.
 	opaque := EncryptionMethod(o.Record.Detail.Enc).hidesMD5()
 	mismatch := errs.New(errs.Invalid, BadDigest, "The body does not match the checksums of the original.")
 	if w.env.method != EncryptNone {

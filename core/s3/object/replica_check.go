@@ -20,6 +20,7 @@ const maxOfferedRecord = 128 << 10
 func checkOffer(o *replication.Offer) error {
 	r := record{Version: o.Record.Version}
 	d, now := &r.Detail, time.Now()
+	// Reuse the validation of imports. Stamp, Order and Modified are placeholders that pass it.
 	in := ImportInput{
 		VersionName: VersionName{o.Key, r.PublicID()}, Stamp: rows.Stamp{Source: 1}, Action: ImportPut,
 		Order: 1, Modified: now, Marker: r.Is(rows.FlagMarker), Size: r.Size, ETag: r.ETag(),
@@ -33,6 +34,7 @@ func checkOffer(o *replication.Offer) error {
 	if err := in.Validate(); err != nil {
 		return err
 	}
+	// An unknown storage class does not survive this round trip.
 	class, _ := storageclass.Parse(storageclass.Name(r.Class))
 	_, badACL := decodeGrants(d.ACL)
 	created := r.ID.Time().UnixNano()

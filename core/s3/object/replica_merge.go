@@ -39,6 +39,7 @@ func (tx *keyTx) merge(r *record, a *replication.Acceptance) (m merge) {
 	if a.WithTags && wins(offered.TagsChanged, have.TagsChanged, slices.Compare(offered.Tags, have.Tags)) {
 		have.Tags, have.TagsChanged, m.changed = offered.Tags, offered.TagsChanged, true
 	}
+	// An empty Owner means that the bucket's owner owns the version.
 	if a.WithACL && r.Owner == "" && tx.b.settings.ownership.aclsEnabled() &&
 		wins(offered.ACLChanged, have.ACLChanged, bytes.Compare(offered.ACL, have.ACL)) {
 		if grants, err := decodeGrants(offered.ACL); err != nil || tx.b.settings.blockPublic(tx.b.Name, grants) != nil {
@@ -80,6 +81,7 @@ func stricter(a, b Retention, now kv.Time) Retention {
 		a, b = b, a
 	}
 	if b.active(now) || a.Until.Equal(b.Until) {
+		// The modes are ordered: none, governance, compliance.
 		a.Mode = max(a.Mode, b.Mode)
 	}
 	return a

@@ -31,10 +31,12 @@ type partsWriter struct {
 func (w *partsWriter) writePart(ctx context.Context, body io.Reader, p *rows.Part) error {
 	id := rows.NewVersionID(time.Now(), w.upload)
 	backRef := rows.BackRef{Bucket: w.b.ID, Key: w.key, WriteID: id, Upload: w.upload, Number: p.Number}
+	// -1 disables inline storage: parts are always stored in blobs.
 	src := bodySource{body: io.LimitReader(body, p.Size), size: p.Size, inline: -1, cipher: w.env.newCipher(id)}
 	for _, want := range p.Sums {
 		src.compute = append(src.compute, want.Algorithm)
 	}
+	// The lease protects the new blobs from garbage collection until end is called.
 	w.bodies.leases.AcquireWrite(id)
 	w.started = append(w.started, id)
 	in, err := w.bodies.ingest(ctx, &src, &blobPlacer{bucket: w.b.ID, key: w.key, id: id, owner: backRef.Encode()})

@@ -169,6 +169,7 @@ func (s *replicaStore) RecordResult(
 	var id rows.VersionID
 	copy(id[:], e.ID)
 	err := s.changeVersion(ctx, in, e.Key, id, func(tx *keyTx, r *record) error {
+		// If the outbox entry is gone, its result has already been recorded.
 		if _, err := s.kv.Get(ctx, tx.shard(), e.Row); errors.Is(err, kv.ErrNotFound) {
 			return errNoChange
 		} else if err != nil {
@@ -190,6 +191,7 @@ func (s *replicaStore) RecordResult(
 	if errs.KindOf(err) == errs.NotFound {
 		return outbox.ErrDrop
 	}
+	// Tell the outbox worker that it need not delete the entry.
 	e.Deleted = err == nil
 	return err
 }

@@ -82,7 +82,7 @@ func (s *replicaStore) BucketByID(ctx context.Context, id rows.BucketID) (*repli
 	return s.access.toReplication(b), nil
 }
 
-// Find implements replication.Objects.
+// Find implements replication.Objects. It returns a version or a delete marker.
 func (s *replicaStore) Find(
 	ctx context.Context, in *replication.Bucket, key string, id rows.VersionID,
 ) (*replication.Version, error) {

@@ -119,7 +119,10 @@ func (tx *keyTx) replicateChange(r *record, changed *int64) {
 		return
 	}
 	for _, rule := range tx.replicationRules(r) {
+		// A destination that is neither in the paired region nor a local bucket is an external S3 endpoint.
 		toTarget := !rule.Peer && rule.Owner == ""
+		// Changes to a replica need ReplicaModifications and never go to external endpoints. ACL changes go only to the
+		// paired region.
 		if r.isReplica() && (rule.OnlyOriginals || toTarget) || changed == &r.Detail.ACLChanged && !rule.Peer {
 			continue
 		}

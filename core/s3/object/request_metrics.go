@@ -54,6 +54,7 @@ func (s *ConfigService) metricsFilters(ctx context.Context, b *bucket) []bucketc
 	cache := &s.catalog.filters
 	entry, _ := cache.LoadOrStore(b.Name, &parsedFilters{bucket: b.ID})
 	p := entry.(*parsedFilters)
+	// The entry belongs to another bucket that had this name.
 	if p.bucket != b.ID {
 		cache.CompareAndDelete(b.Name, p)
 		return nil

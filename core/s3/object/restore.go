@@ -85,6 +85,7 @@ func (s *Service) restoreObject(ctx context.Context, who *iam.Principal, in *Res
 		if in.Expedited && storageclass.Name(f.Class) == "DEEP_ARCHIVE" {
 			return invalidArgument("Retrieval option is not supported by this storage class")
 		}
+		// now is the current restore state; nil if the version is not restored.
 		now := restoreOf(&f.Detail, tx.now.Latest)
 		if now != nil && now.Ongoing {
 			return errs.New(errs.Conflict, RestoreInProgress, "Object restore is already in progress")
@@ -99,6 +100,7 @@ func (s *Service) restoreObject(ctx context.Context, who *iam.Principal, in *Res
 		f.Detail.RestoreUntil = until.UnixMilli()
 		res.StorageClass, res.Size, res.AddedDays = storageclass.Name(f.Class), f.Size, int64(in.Days)
 		if now != nil {
+			// The length of a day is configurable. Round the extension up to whole days.
 			day := s.day.After(from, in.Days+1).Sub(until)
 			res.AddedDays = int64(max(until.Sub(now.Until)+day-1, 0) / day)
 		}

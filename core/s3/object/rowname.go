@@ -38,6 +38,7 @@ func (n *RowNames) Name(s kv.Shard, row []byte) string {
 		}
 		return fmt.Sprintf("the setting %q", row)
 	}
+	// An index row's key is a family byte, an 8-byte bucket ID, and then the object key.
 	if len(row) < 9 {
 		return fmt.Sprintf("the row %q of shard %d", row, s)
 	}

@@ -19,6 +19,7 @@ import (
 func loadShards(ctx context.Context, cfg *Config) (_ *rows.ShardMap, newID func() rows.BucketID, err error) {
 	embedded := cmp.Or(cfg.EmbeddedShards, cfg.Store.Shards())
 	m, err := loadShardMap(ctx, cfg.Store, embedded)
+	// If all shards are embedded, there is no external index and no spread is needed.
 	if err != nil || embedded == cfg.Store.Shards() {
 		return m, rows.NewBucketID, err
 	}

@@ -34,12 +34,14 @@ func (s *Service) prepareCopy(
 		return nil, nil, err
 	}
 	env, err := s.keyring.newEnvelope(ctx, who, b, in.Key, &in.Encryption)
+	// probed means that the data is in blobs that might be shared, so only its first byte was opened.
 	if err == nil && src.probed {
 		err = s.share(ctx, who, b, in, src, env)
 	}
 	if err != nil {
 		src.body.Close()
 	}
+	// Fall back to copying the bytes.
 	if errors.Is(err, errNotShared) || isMoved(err) {
 		src, err = s.reader.openSource(ctx, who, in)
 	}
@@ -51,6 +53,7 @@ func (s *Service) share(
 	ctx context.Context, who *iam.Principal, b *bucket, in *CopyInput, src *copySource, env *envelope,
 ) error {
 	f := src.f
+	// Blobs are shared only within a bucket, and not if the data is in a remote tier.
 	if src.bucket.ID != b.ID || !f.Cold.IsZero() || !in.keepsChecksums(f.Sums) || !in.keepsEncryption(&f.Detail, env) {
 		return errNotShared
 	}
@@ -141,6 +144,7 @@ func (tx *keyTx) shareBody(source *record, blobs []byte) (rows.SharedBody, error
 		}
 	}
 	r.Shared = rows.NewSharedBody(tx.b.ID, r.OriginalKey(tx.key), cmp.Or(r.Upload, r.ID))
+	// An existing row with the same blobs suggests a concurrent copy, so retry. With other blobs, the ID is taken.
 	switch v, err := tx.writer.kv.Get(tx.ctx, tx.shard(), r.Shared.BlobsKey()); {
 	case err == nil && bytes.Equal(v.Data, blobs):
 		return "", errAgain

@@ -64,6 +64,7 @@ func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *
 			return err
 		}
 	}
+	// updateMetadata commits the changes that the callback makes to f.
 	return s.writer.updateMetadata(ctx, who, b, in.Key, in.VersionID, func(tx *keyTx, f found) error {
 		if err := s.access.allowed(ctx, who, tx.b, q); err != nil { // the tags may have changed since the first check
 			return err

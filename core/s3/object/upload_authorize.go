@@ -63,13 +63,15 @@ func (f uploadContextKeys) Origin() (address, request, host string) {
 	return "", "", ""
 }
 
-// authorizeUpload checks that a principal may write to an upload, and adds the upload's condition keys to the
-// principal's facts. The upload is nil if it does not exist: the caller reports that after the errors in the request.
+// authorizeUpload checks that a principal may write to an upload, and adds the upload's condition keys to
+// who.ContextKeys. The upload is nil if it does not exist: the caller reports that after the errors in the request.
 func (s *UploadService) authorizeUpload(
 	ctx context.Context, who *iam.Principal, name, key, id string,
 ) (*bucket, *upload, error) {
 	var u *upload
 	var in rows.BucketID // ID of the upload's bucket
+	// Look up the upload before authorizing, to get its condition keys. Not-found errors must wait until after
+	// authorization.
 	if b, err := s.catalog.bucket(ctx, name); err == nil && checkKey(key) == nil {
 		var kept []string
 		if u, err = s.index.findUpload(ctx, b, key, id); err == nil {

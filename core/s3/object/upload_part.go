@@ -39,6 +39,7 @@ func (s *UploadService) uploadPart(ctx context.Context, who *iam.Principal, in *
 	if u == nil {
 		return nil, cmp.Or(s.catalog.checkBucketExists(ctx, b), error(noSuchUpload(in.Key, in.UploadID)))
 	}
+	// Requested means that CreateMultipartUpload specified a checksum algorithm, which every part must use.
 	if u.Requested {
 		for _, spec := range in.Checksums {
 			if spec.Algorithm != u.algorithm() {
@@ -52,6 +53,7 @@ func (s *UploadService) uploadPart(ctx context.Context, who *iam.Principal, in *
 	if err != nil {
 		return nil, err
 	}
+	// -1 disables inline storage: parts are always stored in blobs.
 	src := bodySource{body: in.Body, size: in.Size, md5: in.ContentMD5, sums: in.Checksums, inline: -1}
 	res, err := s.storePart(ctx, b, in.Key, u, in.PartNumber, &src, key)
 	if err != nil {
@@ -127,6 +129,7 @@ func (s *UploadService) storePart(
 	}
 	backRef := rows.BackRef{Bucket: b.ID, Key: key, WriteID: p.WriteID, Upload: u.id, Number: number}
 	pl := blobPlacer{bucket: b.ID, key: key, id: p.WriteID, owner: backRef.Encode()}
+	// The lease protects the new blobs from garbage collection until the commit.
 	s.leases.AcquireWrite(p.WriteID)
 	defer s.leases.ReleaseWrite(p.WriteID)
 	src.compute = []checksum.Algorithm{u.algorithm()}
@@ -142,6 +145,7 @@ func (s *UploadService) storePart(
 	p.Modified = time.Now().UnixMilli()
 	data := p.Encode()
 	row := rows.PartKey(b.ID, key, u.id, number)
+	// done settles the latest attempt's quota reservation: true keeps it, false releases it.
 	done := quota.NothingReserved
 	err = s.catalog.commitToBucket(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
 		done(false) // release the failed previous attempt's quota reservation
@@ -173,6 +177,7 @@ func (s *UploadService) storePart(
 		}
 		return err
 	})
+	// Keep the reservation if the commit succeeded or may have.
 	done(err == nil || !outcomeKnown(err))
 	if err != nil {
 		s.bodies.dropUnlessCommitted(ctx, err, in.pieces)

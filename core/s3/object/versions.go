@@ -39,6 +39,7 @@ func (tx *keyTx) assignVersionID(r *record, id rows.VersionID) {
 // write makes r the current version, according to the versioning state of the bucket. The caller adds the rows of its
 // data.
 func (tx *keyTx) write(r *record) error {
+	// Apply the requested Object Lock settings, or the bucket's default retention.
 	if err := tx.lock(r); err != nil {
 		return err
 	}
@@ -52,6 +53,7 @@ func (tx *keyTx) write(r *record) error {
 	if err := tx.mayReplace(r.cause.who, action, tx.cur); err != nil {
 		return err
 	}
+	// r is reused across attempts, so clear what an earlier one has set.
 	r.Flags &^= rows.FlagNull
 	r.NullBelow = rows.VersionID{}
 	if tx.b.Versioning == VersioningEnabled {
@@ -184,6 +186,7 @@ func (tx *keyTx) releaseVersion(r *record) error {
 		return err
 	}
 	tx.count(r, -1)
+	// Delete the records of failed replications.
 	for _, destination := range r.Detail.RefusedBy {
 		tx.batch.Delete(tx.failureKey(r, destination))
 	}
@@ -192,15 +195,19 @@ func (tx *keyTx) releaseVersion(r *record) error {
 			return err
 		}
 	}
+	// A renamed object has a row that leads from its original key to the current one.
 	if r.Detail.OriginalKey != "" {
 		tx.batch.Delete(r.MovedRow(tx.b.ID))
 	}
+	// A multipart object has an idempotency record for CompleteMultipartUpload.
 	if !r.Upload.IsZero() {
 		tx.batch.Delete(rows.DoneKey(tx.b.ID, tx.key, r.Upload))
 	}
 	switch {
+	// The data is in a remote tier.
 	case !r.Cold.IsZero():
 		tx.releaseCold(r)
+	// Copies may share the blobs, so only this reference is released. Setting g.Key also deletes the manifest.
 	case r.Shared != "":
 		g := rows.Garbage{Kind: rows.GarbageShared, Bucket: tx.b.ID, ID: r.ID, Shared: r.Shared}
 		if r.Is(rows.FlagManifest) {

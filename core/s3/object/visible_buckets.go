@@ -67,6 +67,7 @@ func (s *QuotaService) visibleBucket(
 	if b.Versioning != VersioningOff { // the counters include old versions
 		action = actListVersions
 	}
+	// Usage covers the whole bucket, so it requires permission to list without a prefix or delimiter.
 	if err := s.access.allowList(ctx, who, action, b, "", "", MaxListKeys); errs.KindOf(err) == errs.Denied {
 		return v, nil
 	} else if err != nil {

@@ -45,6 +45,7 @@ type writer struct {
 // the current state.
 func (wr *writer) change(ctx context.Context, b *bucket, key string, fn func(tx *keyTx) error) error {
 	for conflicts := 0; ; conflicts++ {
+		// The key is contended. Serialize this node's writers for all remaining attempts.
 		if conflicts == queueAfter {
 			mu := wr.keyLocks.of(b.ID, key)
 			mu.Lock()
@@ -67,6 +68,7 @@ func (wr *writer) change(ctx context.Context, b *bucket, key string, fn func(tx 
 				}
 				continue
 			}
+			// fn returns errNoChange to succeed without a commit, and errAgain to be retried.
 			if errors.Is(err, errNoChange) {
 				return nil
 			}
@@ -129,10 +131,13 @@ func (wr *writer) store(
 	if src.cipher = env.newCipher(rows.VersionID{}); src.cipher != nil {
 		rec.Flags |= rows.FlagEncrypted
 		env.saveTo(&rec.Detail)
+		// An encrypted inline object must fit in one encrypted block.
 		src.inline = min(src.inline, src.cipher.payload())
 	}
 	id := rows.NewVersionID(kv.TimeOf(wr.kv).Latest, rows.VersionID{})
 	pl := blobPlacer{bucket: b.ID, key: key, id: id}
+	// The data may go to blobs, which need a lease against garbage collection until the commit. A negative size is
+	// unknown.
 	if src.size < 0 || src.size > int64(src.inline) {
 		pl.owner = (&rows.BackRef{Bucket: b.ID, Key: key, WriteID: id}).Encode()
 		wr.leases.AcquireWrite(id)
@@ -278,6 +283,7 @@ func (wr *writer) dropUpload(ctx context.Context, b *bucket, key, uploadID strin
 			refs = append(refs, parts[i].Pieces...)
 			bytes += parts[i].Size
 		}
+		// Every UploadPart rewrites the epoch row, so a concurrent part makes this commit retry.
 		batch.IfRevision(rows.EpochKey(b.ID, key, u.id), epoch)
 		wr.endUpload(batch, kv.TimeOf(wr.kv), b, key, u, bytes)
 		enqueueGC(batch, wr.kv, wr.grace, refs)
@@ -319,6 +325,7 @@ func enqueueGC(b *kv.Batch, store kv.Store, grace time.Duration, refs []blobref.
 type stripes [64]lock.Mutex
 
 func (l *stripes) of(bucket rows.BucketID, key string) *lock.Mutex {
+	// This is FNV-1a, seeded with the bucket ID.
 	h := uint64(bucket) ^ 0xcbf29ce484222325
 	for i := range len(key) {
 		h = (h ^ uint64(key[i])) * 0x100000001b3

@@ -20,6 +20,7 @@ func (a *aggregate) accumulate(e *env) error {
 	if err != nil || absent(v) {
 		return err
 	}
+	// An empty CSV field counts as NULL, except for COUNT.
 	if s, ok := v.(string); ok && s == "" && e.csv() && a.name != "COUNT" {
 		return nil
 	}
@@ -49,6 +50,7 @@ func (a *aggregate) accumulate(e *env) error {
 				break
 			}
 		}
+		// The new extreme replaces the old one in the query's memory accounting.
 		if s, ok := a.total.(string); ok {
 			e.held -= len(s)
 		}
@@ -69,6 +71,7 @@ func (a *aggregate) eval(*env) (value, error) {
 	case a.name == "COUNT":
 		return a.n, nil
 	case a.n == 0:
+		// An aggregate over no values is NULL.
 		return nil, nil
 	case a.name == "AVG":
 		return toFloat(a.total) / float64(a.n), nil

@@ -169,6 +169,7 @@ func (c *csvReader) read() ([]string, int64, error) {
 // scan reads one record. It stores the unquoted field contents in c.buf, and their end offsets in c.ends.
 func (c *csvReader) scan() error {
 	c.buf, c.ends = c.buf[:0], c.ends[:0]
+	// begin is the current field's offset in c.buf, began means that a byte was read, and inside means within quotes.
 	begin, began, inside, wasQuoted := 0, false, false, false
 	size := 0
 	for {
@@ -198,6 +199,7 @@ func (c *csvReader) scan() error {
 			}
 			continue
 		case inside && int(b) == c.quote:
+			// A doubled quote stands for one literal quote.
 			if next, err := c.r.Peek(1); err == nil && next[0] == b && c.escape == c.quote {
 				c.r.ReadByte()
 				c.offset++
@@ -211,6 +213,7 @@ func (c *csvReader) scan() error {
 			continue
 		}
 		if (!inside || !c.quotedRS) && c.is(b, c.record) {
+			// Accept CRLF line endings.
 			if c.record == "\n" && !wasQuoted && len(c.buf) > begin && c.buf[len(c.buf)-1] == '\r' {
 				c.buf = c.buf[:len(c.buf)-1]
 			}

@@ -32,6 +32,7 @@ func (p *path) eval(e *env) (value, error) {
 	v := e.record
 	for i, s := range steps {
 		v = s.of(v, e)
+		// In CSV with a header, an unknown column is an error instead of MISSING.
 		if i == 0 && e.byName {
 			if _, gone := v.(missing); gone && !s.isIndex {
 				if _, csv := e.record.(*csvRecord); csv {
@@ -48,6 +49,7 @@ func (s *step) of(v value, e *env) value {
 	switch v := v.(type) {
 	case *object:
 		if !s.isIndex {
+			// Charge the linear search to the query's work budget.
 			e.spend(len(v.names) / 8)
 			return v.get(s.name, s.quoted)
 		}
@@ -248,6 +250,7 @@ func (l *like) eval(e *env) (value, error) {
 	if !ok {
 		return nil, fail("LikeInvalidInputs", "The pattern of LIKE must be a string")
 	}
+	// -1 matches no character, so by default there is no escape.
 	escape := rune(-1)
 	if l.escape != nil {
 		x, err := e.eval(l.escape)
@@ -305,6 +308,7 @@ func (c *cases) eval(e *env) (value, error) {
 
 func (c *call) eval(e *env) (value, error) {
 	args := make([]value, len(c.args))
+	// The arguments count toward the query's memory limit only until the call returns.
 	before := e.held
 	defer func() { e.held = before }()
 	for i, x := range c.args {

@@ -98,6 +98,7 @@ func integer(v value) (int64, bool) {
 	case int64:
 		return n, true
 	case float64:
+		// Within this range a float64 represents every integer exactly.
 		if n > -1e15 && n < 1e15 {
 			return int64(n), true
 		}
@@ -106,6 +107,7 @@ func integer(v value) (int64, bool) {
 }
 
 func trim(e *env, _ string, args []value) (value, error) {
+	// The parser always passes the side (LEADING, TRAILING or BOTH), the characters to remove, and the string.
 	if absent(args[1]) || absent(args[2]) {
 		return nil, nil
 	}
@@ -175,6 +177,7 @@ func (c *cast) eval(e *env) (value, error) {
 	if c.to == "FLOAT" {
 		return toFloat(n), nil
 	}
+	// The only remaining target type is INT.
 	i, ok := integer(n)
 	if whole, exact := n.(int64); exact {
 		i, ok = whole, true
@@ -297,6 +300,7 @@ func dateDiff(_ *env, part string, args []value) (value, error) {
 	a, b := ts[0], ts[1]
 	months := func() int64 {
 		n := int64(b.Year()-a.Year())*12 + int64(b.Month()-a.Month())
+		// Do not count an incomplete last month.
 		switch whole := a.AddDate(0, int(n), 0); {
 		case n > 0 && whole.After(b):
 			n--

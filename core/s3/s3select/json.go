@@ -69,6 +69,7 @@ type jsonParser struct {
 	held int // approximate bytes of memory that lists and objects use
 }
 
+// space skips white space and returns the next byte without consuming it.
 func (p *jsonParser) space() byte {
 	for p.b[p.i] == ' ' || p.b[p.i] == '\t' || p.b[p.i] == '\n' || p.b[p.i] == '\r' {
 		p.i++

@@ -28,6 +28,7 @@ type likeItem struct {
 func parsePattern(source string, escape rune) (*pattern, error) {
 	p := &pattern{source: source, escape: escape}
 	var text []likeItem
+	// end closes the current segment, storing it as a plain string unless it contains _.
 	end := func() {
 		t := likeText{items: text}
 		var b strings.Builder

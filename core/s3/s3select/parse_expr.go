@@ -331,6 +331,7 @@ func (p *parser) aggregate(name string) (expr, error) {
 	}
 	a := &aggregate{name: name}
 	if name == "COUNT" && p.accept("*", ")") {
+		// sums lists all of the statement's aggregates, not only SUM.
 		p.st.sums = append(p.st.sums, a)
 		return a, nil
 	}

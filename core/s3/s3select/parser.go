@@ -15,6 +15,7 @@ func Parse(s string) (*Statement, error) {
 	if err != nil {
 		return nil, err
 	}
+	// -1 means that there is no LIMIT.
 	p := &parser{tokens: tokens, st: &Statement{limit: -1}}
 	if err := p.statement(); err != nil {
 		return nil, err
@@ -87,6 +88,7 @@ func (p *parser) statement() error {
 	}
 	var err error
 	if p.accept("WHERE") {
+		// Parsing an aggregate appends it to st.sums, so growth reveals one in the WHERE clause.
 		sums := len(p.st.sums)
 		if p.st.where, err = p.expression(); err != nil {
 			return err

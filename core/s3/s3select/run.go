@@ -81,6 +81,7 @@ func NewRunner(st *Statement, in Input, out Output, src io.Reader, pause func() 
 		return nil, fail(codeCompression, "The compression must be NONE, GZIP or BZIP2")
 	}
 	r.plain = &counted{src: body, work: &r.env.work}
+	// For compressed input, setting raw enforces a limit on the decompression ratio.
 	if body != io.Reader(r.raw) {
 		r.plain.raw = r.raw
 	}
@@ -108,6 +109,7 @@ func (r *Runner) Processed() int64 { return r.plain.n }
 // Next processes one record and appends the selected data to dst. When there are no more records, it appends the
 // results of the aggregates and returns io.EOF.
 func (r *Runner) Next(dst []byte) ([]byte, error) {
+	// sums holds the aggregates. With any, LIMIT applies to the single result row and not to the input.
 	if r.done || r.left == 0 && len(r.st.sums) == 0 {
 		return dst, io.EOF
 	}
@@ -201,6 +203,7 @@ func (r *Runner) skipLine() error {
 	r.json = newJSONReader(br, MaxRecord)
 	r.offset = n
 	if r.in.LastStart >= 0 {
+		// The new reader counts offsets from here.
 		r.in.LastStart -= n
 		r.offset = 0
 		if r.in.LastStart < 0 {

@@ -177,6 +177,7 @@ func integers(op string, i, j int64) (value, error) {
 	switch op {
 	case "+":
 		r = i + j
+		// ok is false if the result has wrapped around.
 		ok = (r > i) == (j > 0)
 	case "-":
 		r = i - j

@@ -146,6 +146,7 @@ func planTransition(tx table.Tx, a *Alarm, to Status) error {
 	}
 	a.log(tx.Batch, "StateUpdate", fmt.Sprintf("Alarm updated from %s to %s", from.State, to.State),
 		object{"oldState": from.forHistory(), "newState": to.forHistory()})
+	// The actions are being held back; planComposite queues them when the suppression ends.
 	if a.Suppression.From != "" {
 		return nil
 	}
@@ -219,6 +220,7 @@ func (s *Service) performPending(ctx context.Context, key id, maxAge time.Durati
 	if err != nil {
 		return controller.Result{}, err
 	}
+	// The operator can suspend an alarm's actions during compromise recovery.
 	if queue != nil && controller.Suspended(ctx, a.Account, a.workName()) {
 		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
 	}

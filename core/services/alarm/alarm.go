@@ -216,6 +216,7 @@ func (d *Definition) breaches(x float64) bool {
 	if x == d.Threshold {
 		return strings.Contains(d.Comparison, "OrEqual")
 	}
+	// Greater comparisons breach above the threshold, and Less comparisons below it.
 	return x > d.Threshold == strings.HasPrefix(d.Comparison, "Greater")
 }
 

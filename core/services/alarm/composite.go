@@ -57,6 +57,7 @@ func (s *Service) nameIn(account, nameOrARN string) string {
 // Resolve checks c, and sets its children if it is valid.
 func (s *Service) Resolve(account string, c *Composite) error {
 	names := map[string]bool{}
+	// Evaluate the rule only to check its syntax and collect the names.
 	_, err := evaluateRule(c.Rule, func(name string) State {
 		names[s.nameIn(account, name)] = true
 		return OK
@@ -77,6 +78,7 @@ func (s *Service) Resolve(account string, c *Composite) error {
 
 // Parents returns the sorted names of the composite alarms that refer to an alarm.
 func Parents(v kv.View, account, name string) (parents []string, _ error) {
+	// A reference row is named child, NUL, parent.
 	for row, err := range references.List(v, account, table.Range{Prefix: name + "\x00"}) {
 		if err != nil {
 			return nil, err
@@ -183,6 +185,7 @@ func (a *Alarm) planComposite(tx table.Tx, stateOf func(string) State) (time.Dur
 	if raised := slices.IndexFunc(c.Children, func(name string) bool { return stateOf(name) == InAlarm }); raised >= 0 {
 		to.Reason += " The alarm " + c.Children[raised] + " is in the state ALARM."
 	}
+	// young is the time until the state may change again; left is the rest of the wait or extension period.
 	young, left := minStateAge-time.Since(a.Changed), time.Until(s.Until)
 	switch suppressed := stateOf(c.Suppressor) == InAlarm; {
 	case to.State != a.State && young > 0 && a.State != Insufficient:
@@ -193,10 +196,12 @@ func (a *Alarm) planComposite(tx table.Tx, stateOf func(string) State) (time.Dur
 		s.By = bySuppressor
 	case suppressed, s.By == "":
 		return 0, nil
+	// The suppressor has just left ALARM.
 	case s.By == bySuppressor:
 		s.By, s.Until = "ExtensionPeriod", inSeconds(c.Extension)
 	case left > 0 && c.Suppressor != "":
 		return left, nil
+	// The suppression is over, so release any held actions.
 	default:
 		if s.From != "" {
 			if err := planActions(tx, a, s.From); err != nil {

@@ -62,6 +62,7 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 				apply := func(row []byte) {
 					changed(row)
 					if key, ok := bytes.CutPrefix(row, []byte(alarmPrefix)); ok && err == nil {
+						// Re-evaluate the composite alarms that refer to this one.
 						err = s.eachParent(ctx, id(key), alarms.AddNow)
 					}
 				}
@@ -138,6 +139,7 @@ func (e *evaluator) reconcile(ctx context.Context, key id) (controller.Result, e
 	}
 	interval, delay := a.schedule()
 	end := time.Now().Add(-delay).Truncate(interval)
+	// An alarm seen for the first time waits for the next interval.
 	if last, known := e.evaluated.Load(key); known && last != end.Unix() {
 		if err := e.apply(ctx, a, row.Revision, end.Unix()); err != nil {
 			return controller.Result{}, err
@@ -158,6 +160,7 @@ func (e *evaluator) apply(ctx context.Context, a *Alarm, revision kv.Index, end 
 		}
 	}
 	status, err := e.evaluate(ctx, a, end)
+	// An empty state means that the alarm keeps its current one.
 	if err != nil || status.State == "" {
 		return err
 	}

@@ -37,6 +37,7 @@ func (s *Service) evaluate(ctx context.Context, a *Alarm, end int64) (Status, er
 		queries = []metric.Query{queries[0], {ID: queries[0].ID + "_samples", Stat: &counts}}
 	}
 	var results []metric.Series
+	// Read the evaluation periods first, and look further back only if datapoints are missing.
 	ranges := []int64{n, n + a.extraPeriods()}
 	if a.Stat() == nil { // functions such as RATE and FILL need earlier data
 		ranges = ranges[1:]
@@ -61,6 +62,7 @@ func (s *Service) evaluate(ctx context.Context, a *Alarm, end int64) (Status, er
 	if a.LowSamples == "ignore" {
 		percent, _ := strconv.ParseFloat(a.Stat().Statistic[1:], 64) // validated when the alarm was stored
 		if slices.ContainsFunc(times, func(t int64) bool {
+			// A percentile needs at least 10 samples in its smaller tail: 1,000 samples for p99.
 			return percent > 0 && percent < 100 && results[1].Values[t]*min(percent, 100-percent) < 1000
 		}) {
 			return Status{}, nil
@@ -82,6 +84,7 @@ func (d *Definition) evaluateDatapoints(times []int64, values map[int64]float64,
 	switch {
 	case breaching >= d.needed(), d.MissingData == "breaching" && breaching+missing >= d.needed():
 		state = InAlarm
+	// The state is OK.
 	case breaching < len(times), d.MissingData == "notBreaching":
 	case d.MissingData == "ignore":
 		return Status{}

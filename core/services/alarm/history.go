@@ -98,6 +98,7 @@ func (s *Service) History(
 			first, step = it.First, it.Next
 		}
 		for ok := first(); ok && err == nil && next == ""; ok = step() {
+			// Keys end with the alarm name, so most other alarms' events need no decoding.
 			if !bytes.HasSuffix(it.Key(), []byte(f.Alarm)) {
 				continue
 			}
@@ -132,6 +133,7 @@ func (s *Service) trimHistory(ctx context.Context, account id) (result controlle
 			oldest := historyAt(string(account), now.Earliest.Add(-historyRetention))
 			it := v.Scan(below(historyPrefix + string(account)))
 			for n, ok := 0, it.Last(); ok && len(b.Ops) < step; n, ok = n+1, it.Prev() {
+				// Events expire by age only while the clock is trusted.
 				if n >= maxEvents || now.Untrusted == nil && bytes.Compare(it.Key(), oldest) < 0 {
 					b.Delete(bytes.Clone(it.Key()))
 				} else {

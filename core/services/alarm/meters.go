@@ -19,6 +19,7 @@ func billed() table.Declaration {
 	p := meter.CloudWatch("cloudwatch", map[string]meter.Unit{
 		alarmUsage: meter.MonthsOf("Alarm"), compositeUsage: meter.MonthsOf("Alarm"), callUsage: meter.Requests,
 	})
+	// Bill each API call that is signed for "monitoring" as one request.
 	p.Signing, p.Calls = "monitoring", callUsage
 	return table.Billed(p)
 }

@@ -38,6 +38,7 @@ func (p *ruleParser) or(depth int) (value bool) {
 	for more := true; more; more = p.accept("OR") {
 		all := p.operand(depth)
 		for p.accept("AND") {
+			// Call operand first: it must consume its text even if the result is already known.
 			all = p.operand(depth) && all
 		}
 		value = value || all
@@ -111,5 +112,6 @@ func (p *ruleParser) text() string {
 		return ""
 	}
 	p.rest = p.rest[len(match[0]):]
+	// Exactly one group has matched: double-quoted, single-quoted or bare.
 	return strings.ReplaceAll(match[1], `\"`, `"`) + match[2] + strings.TrimSpace(match[3])
 }

@@ -125,6 +125,7 @@ func (a *Alarm) Delete(tx table.Tx) error {
 
 // EnableActions turns the actions of an alarm on or off.
 func (a *Alarm) EnableActions(tx table.Tx, on bool) error {
+	// The actions are already in the requested state.
 	if a.ActionsDisabled != on {
 		return nil
 	}

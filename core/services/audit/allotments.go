@@ -141,6 +141,7 @@ func (l *Log) charge(s *allotment, n int64) {
 // measure checks the free disk space and updates the size limits, so that the log does not grow into the disk's
 // reserve. On a full disk the log keeps the space that it has had, and new records replace old ones.
 func (l *Log) measure() {
+	// credit is the number of bytes that may be written before the next measurement.
 	l.credit = measureAfter
 	if l.disk == nil {
 		return
@@ -154,6 +155,7 @@ func (l *Log) measure() {
 		return // a disk that fails also fails the write, which is reported
 	}
 	possible := l.used + space.Above(diskspace.Last)
+	// held is the high-water mark of the log's size.
 	l.held = max(l.held, min(l.used, l.limit))
 	l.limit = min(l.size, max(possible, l.held, minLimit))
 	l.hardLimit = min(2*l.size, max(possible, l.limit+minLimit))
@@ -166,6 +168,7 @@ func (l *Log) trim() (overdue *file, err error) {
 		f := slices.MaxFunc(slices.Collect(maps.Values(l.largest[0].allotments)), func(a, b *allotment) int {
 			return cmp.Compare(a.weight(), b.weight())
 		}).files[0]
+		// l.put is nil if the log is not delivered to a bucket.
 		if l.put != nil && f.delivered < f.size && l.used <= l.hardLimit {
 			return f, nil
 		}
@@ -180,6 +183,7 @@ func (l *Log) trim() (overdue *file, err error) {
 func (l *Log) remove(f *file) error {
 	lost, err := l.read(f, f.delivered, f.size)
 	if err != nil { // a file that cannot be read must not stop the log
+		// Count the unreadable file as one lost record.
 		lost = []byte("\n")
 	}
 	if err := l.discard(f); err != nil {

@@ -43,6 +43,7 @@ func (l *Log) readCursor(dir string) (c cursor) {
 // of returns how many bytes of a file are delivered.
 func (c cursor) of(f *file) int64 {
 	n := c.Bytes[f.number]
+	// Only files written by earlier releases have no allotment name.
 	if f.allotment.name == "" && f.number < c.File {
 		n = f.size
 	} else if f.allotment.name == "" && f.number == c.File {

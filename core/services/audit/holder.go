@@ -66,6 +66,7 @@ func (c *copies) add(node string) (err error) {
 	}
 	logs := map[string]*Log{}
 	for _, name := range []string{managementLog, dataLog} {
+		// A copy is never trimmed or delivered, so it needs neither a size nor a Put.
 		if logs[name], err = open(oneDisk{c.disks}, filepath.Join(c.dir, node, name), 0, nil); err != nil {
 			return err
 		}
@@ -200,6 +201,7 @@ func (l *Log) receive(batch []fileState, disk diskspace.Disk) error {
 			return err
 		}
 		l.grow(f, int64(len(state.Data)))
+		// Resetting last makes the next search recompute the file's time range.
 		f.delivered, f.last, l.dirty[f.path] = min(state.Delivered, f.size), 0, true
 	}
 	return nil
@@ -264,6 +266,7 @@ func (l *Log) adoptFile(from *file, id fileID) error {
 	s := l.allotmentOf(id.Account, id.Allotment)
 	f := l.newFile(s, id.Number)
 	slices.SortFunc(s.files, func(a, b *file) int { return cmp.Compare(a.number, b.number) })
+	// Start a new file for the next record, instead of appending to an adopted one.
 	s.growing = false
 	if err := l.disks.Call(f.path, func() error {
 		if err := os.MkdirAll(filepath.Dir(f.path), 0o700); err != nil {

@@ -145,6 +145,7 @@ func (l *Log) Append(ctx context.Context, r *Record) error {
 
 // append trims the log and writes r. If it returns a file, the caller should deliver that file to make room.
 func (l *Log) append(r *Record) (overdue *file, err error) {
+	// The account becomes a directory name, so it must be numeric.
 	if _, err := strconv.ParseUint(r.Account, 10, 63); err != nil {
 		return nil, fmt.Errorf("account: %w", err)
 	}
@@ -167,6 +168,7 @@ func (l *Log) append(r *Record) (overdue *file, err error) {
 		return nil, err
 	}
 	s := l.allotmentOf(r.Account, name)
+	// Nobody waits while deliveries fail. Callers other than the file's own wait only from halfway to the hard limit.
 	if overdue != nil && (l.failing.Load() || overdue.allotment != s && l.used < l.limit+(l.hardLimit-l.limit)/2) {
 		overdue = nil // other callers need not wait yet
 	}
@@ -248,6 +250,7 @@ func (l *Log) openFile(f *file) (w *os.File, err error) {
 	if w = l.open[f]; w != nil {
 		return w, nil
 	}
+	// At the limit, close an arbitrary file.
 	for other := range l.open {
 		if len(l.open) < maxOpen {
 			break

@@ -61,6 +61,7 @@ func keyOf(line []byte) string {
 	if at := bytes.LastIndex(line, []byte(idMember)); at >= 0 {
 		id, _, _ = bytes.Cut(line[at+len(idMember):], []byte(`"`))
 	}
+	// id[14] is the UUID's version digit.
 	if len(id) == 36 && id[14] == '7' {
 		return keyOfID(string(id))
 	}
@@ -116,6 +117,7 @@ func (l *Log) Lookup(ctx context.Context, q Query) (p Page, err error) {
 	defer unlock()
 	scanned, needle := int64(0), q.needle()
 	for _, f := range l.candidates(q) {
+		// f.last is the time of the file's newest record in milliseconds, or 0 if it is not known yet.
 		if f.last != 0 {
 			// This file and the remaining files have only keys before horizon.
 			horizon := keyOfMillis(f.last + 1)
@@ -153,6 +155,7 @@ type candidate struct {
 // candidates returns the files that may have records for q: first those whose times are not known, then the newest.
 func (l *Log) candidates(q Query) (all []candidate) {
 	l.mu.Lock()
+	// The account "" has the files of earlier releases, which mix all accounts.
 	for _, f := range append(l.accounts[""].files(), l.accounts[q.Account].files()...) {
 		if f.size > 0 && (f.last == 0 ||
 			f.last/1000 >= q.Start.Unix() && (q.Before == "" || keyOfMillis(f.first) < q.Before)) {
@@ -160,6 +163,7 @@ func (l *Log) candidates(q Query) (all []candidate) {
 		}
 	}
 	l.mu.Unlock()
+	// An unknown time (0) wraps around to the maximum, and so sorts first.
 	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(uint64(b.last-1), uint64(a.last-1)) })
 	return all
 }

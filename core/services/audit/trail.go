@@ -97,6 +97,7 @@ func (t *Trail) flush(ctx context.Context) error {
 	if err != nil && ctx.Err() == nil { // an error, not the controller's warning, because records may be lost
 		t.cfg.Logger.Error("cannot sync or deliver the audit log; retrying later", "err", err)
 	}
+	// Update the copy on another node. false means that this node is not leaving the cluster.
 	return errors.Join(err, t.replicate(ctx, false))
 }
 

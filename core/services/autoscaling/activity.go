@@ -37,6 +37,7 @@ type Activity struct {
 type outcome struct{ status, message string }
 
 func (r Ref) activityRow(number uint64) []byte {
+	// Inverting the number makes the newest activity sort first.
 	return activityTable.Key(r.Account, fmt.Sprintf("%s:%016x", r.Name, ^number))
 }
 
@@ -67,6 +68,7 @@ func (e *edit) report(m *Member, status, message string) {
 
 // reportFailure records an activity that has failed at once.
 func (e *edit) reportFailure(description, cause, message string) {
+	// The activity concerns no instance, so use a placeholder member.
 	nobody := new(Member)
 	e.startActivity(nobody, description+".  Status Reason: "+message, cause)
 	e.report(nobody, failed, message)
@@ -80,6 +82,7 @@ func isFinal(status string) bool {
 func expired(newest uint64) uint64 { return newest - min(newest, keptActivities) }
 
 func (e *edit) deleteActivities(upTo uint64) {
+	// lastStored is the number of the newest activity from before this edit.
 	for n := expired(e.lastStored) + 1; n <= min(upTo, e.lastStored); n++ {
 		e.tx.Batch.Delete(e.activityRow(n))
 	}

@@ -58,6 +58,7 @@ func (s *Service) attach(ctx context.Context, e *edit, names []string) error {
 			return asInvalid(prefix, err)
 		case target.ByIP, target.ToBalancer:
 			return Invalid("%s%s does not have the target type 'instance'.", prefix, name)
+		// If the group's VPC is unknown, any VPC passes.
 		case target.VPC != cmp.Or(vpcOf(nets, e.Group), target.VPC):
 			return Invalid("%s%s is not in the VPC of the Auto Scaling group.", prefix, name)
 		}
@@ -91,6 +92,7 @@ func (s *Service) AttachmentState(ctx context.Context, g *Group, a Attachment) (
 	if g.count(func(m *Member) bool { return states[m.ID] == balancer.Healthy }) > 0 {
 		return string(InService), nil
 	}
+	// StoreFailure keeps server failures and drops rejections, such as a deleted load balancer.
 	return added, ec2policy.StoreFailure(err)
 }
 
@@ -118,6 +120,7 @@ func (s *Service) syncTargets(ctx context.Context, g *Group) *traffic {
 	t := &traffic{states: map[string]map[string]string{}, refused: map[string]string{}}
 	moving := g.count(func(m *Member) bool { return m.State == PendingProceed || m.draining() }) > 0
 	for _, a := range g.Balancers {
+		// Query a load balancer only if a registration may change, or if its health checks are needed.
 		if moving || a.State != added || g.checks("ELB") {
 			if err := s.syncAttachment(ctx, g, a, t); err != nil {
 				return &traffic{err: err}
@@ -141,6 +144,7 @@ func (s *Service) syncAttachment(ctx context.Context, g *Group, a Attachment, t 
 				leave = append(leave, m.ID)
 			}
 		case registered:
+		// Register members that are about to enter service and, for a new attachment, those already in service.
 		case m.State == PendingProceed && g.runs(processRegister), m.inService() && a.State == adding:
 			join = append(join, m.ID)
 		}
@@ -188,6 +192,7 @@ func (r *review) settleAttachments() {
 		if r.count(func(m *Member) bool { return r.traffic.states[a.Name][m.ID] != "" }) == 0 {
 			r.Balancers = without(r.Balancers, a.Name)
 		}
+		// Schedule another pass, to see whether draining has finished.
 		r.poll()
 	}
 }

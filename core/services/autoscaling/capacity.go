@@ -26,6 +26,7 @@ func TerminationPolicies() []string {
 func (r *review) scale() {
 	const difference = "an instance was %s in response to a difference between desired and actual capacity, %s the " +
 		"capacity from %d to %d"
+	// surge is the capacity above Desired that lets replacements launch before the old members terminate.
 	surge := r.advanceRefresh()
 	surge += r.maintain()
 	target := r.Desired + surge
@@ -51,8 +52,10 @@ func (r *review) scale() {
 
 // shrink removes up to the given capacity from service.
 func (r *review) shrink(excess int, cause string) {
+	// vacant is the room left in the warm pool.
 	vacant := r.poolSize() - r.count((*Member).pooled)
 	for _, m := range r.choose(r.members((*Member).canScaleIn), excess) {
+		// Keep a member whose weight would take the group below its target.
 		if excess -= m.capacity(); excess < 0 {
 			return
 		}
@@ -178,9 +181,11 @@ func (r *review) compare(policy string, a, b *Member) int {
 		return trueFirst(a.Configuration != r.current.Configuration, b.Configuration != r.current.Configuration)
 	case "OldestLaunchTemplate":
 		return cmp.Or(trueFirst(a.TemplateID != r.current.TemplateID, b.TemplateID != r.current.TemplateID),
+			// Versions are decimal strings, so comparing lengths first orders them numerically.
 			trueFirst(a.Source != r.current, b.Source != r.current), len(a.Version)-len(b.Version),
 			strings.Compare(a.Version, b.Version))
 	}
+	// This is the Default policy.
 	return cmp.Or(r.compare("OldestLaunchConfiguration", a, b), r.compare("OldestLaunchTemplate", a, b),
 		r.compare("ClosestToNextInstanceHour", a, b))
 }

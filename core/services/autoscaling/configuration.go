@@ -42,6 +42,7 @@ func configurationNotFound(name string) error {
 func (s *Service) CreateConfiguration(ctx context.Context, caller ec2policy.Caller, c LaunchConfiguration) error {
 	err := checkName("LaunchConfigurationName", c.Name)
 	if err == nil {
+		// Create the account's default VPC if that has not happened yet.
 		err = s.cfg.Records.Network().Ensure(ctx, caller.AccountID)
 	}
 	if err != nil {

@@ -137,6 +137,7 @@ func addGroupsWith(v kv.View, template []byte, add func(string)) error {
 func (s *Service) reconcile(ctx context.Context, key string) (controller.Result, error) {
 	g, err := s.Group(ctx, Ref{Account: key[:records.AccountIDLength], Name: key[records.AccountIDLength:]})
 	if errs.KindOf(err) == errs.NotFound {
+		// The group is gone. Setting an empty one clears its metrics and health check subscriptions.
 		s.gauges.set(key, &Group{})
 		s.listeners.set(key, &Group{})
 		s.health.forget(key)
@@ -145,6 +146,7 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 		return controller.Result{}, err
 	}
 	if g.Deleting {
+		// Deletion may use reserved space, so that it works on a full disk.
 		ctx = kv.WithReserve(ctx, kv.ReserveAll)
 	}
 	s.gauges.set(key, g)
@@ -158,11 +160,13 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 	}
 	inputs := review{traffic: s.syncTargets(ctx, g), healthy: s.health.begin(key)}
 	if g.MaxLifetime > 0 {
+		// With an untrusted clock, earliest stays zero and no instance reaches its maximum lifetime.
 		if now := kv.TimeOf(s.cfg.Store); now.Untrusted == nil {
 			inputs.earliest = now.Earliest
 		}
 	}
 	checked := s.checkedVersions(ctx, g)
+	// Resolve the launch template version. Only a server failure ends the pass; a missing template does not.
 	if inputs.current, err = s.pin(ctx, g.Account, g.Launcher.Source); ec2policy.StoreFailure(err) != nil {
 		return controller.Result{}, err
 	}
@@ -182,6 +186,8 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 			return r.run()
 		})
 	})
+	// Start, stop or launch instances only if the pass wrote nothing. Otherwise g is stale, and the commit triggers
+	// another pass.
 	if err == nil && len(r.tx.Batch.Ops) == 0 {
 		err = s.switchPower(ctx, g, r.switching)
 	}

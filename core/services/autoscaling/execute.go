@@ -61,6 +61,7 @@ func (s *Service) trigger(e *edit, p *Policy, t alarm.Trigger) (err error) {
 	what := fmt.Sprintf("a monitor alarm %s in state %s triggered policy %s", t.Alarm, t.State, p.Name)
 	before := e.Desired
 	switch {
+	// An alarm may deliver one evaluation twice, so ignore those that have already been applied.
 	case p.Disabled || !e.runs(processAlarms) || !t.At.After(p.Triggered):
 	case p.Type == SimpleScaling:
 		if !e.coolingDown() {
@@ -73,6 +74,7 @@ func (s *Service) trigger(e *edit, p *Policy, t alarm.Trigger) (err error) {
 	case !slices.Contains(opt.Value(p.Tracking).Alarms, t.Alarm):
 		return Invalid("Only its own alarms can trigger the policy %s.", p.Name)
 	default:
+		// The policy's first alarm is the high one, which scales out.
 		e.track(p, t.Datapoints[len(t.Datapoints)-1], t.Alarm == p.Tracking.Alarms[0], &s.proposals, what)
 	}
 	if e.Desired != before {
@@ -148,6 +150,7 @@ func (e *edit) scaleByStep(p *Policy, breach float64, what string) error {
 func (e *edit) track(p *Policy, value float64, high bool, others *proposals, what string) {
 	settle := 2 * p.Tracking.Period // long enough for one complete datapoint after a capacity change
 	capacity, warming := e.warmedCapacity(p, settle)
+	// Scaling is proportional, so an empty group could otherwise never grow.
 	if e.Desired == 0 {
 		capacity = 1
 	}
@@ -189,6 +192,7 @@ func (all *proposals) agree(e *edit, p *Policy, capacity int) int {
 			continue
 		}
 		last := all.byPolicy[other.ARN]
+		// Do not scale in until every policy has proposed it since the last capacity change.
 		if !last.at.After(e.Scaled) {
 			return e.Desired
 		}

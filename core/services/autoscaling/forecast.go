@@ -128,12 +128,14 @@ func (s *Service) observe(ctx context.Context, account string, p *Prediction, st
 			return nil, nil
 		}
 	}
+	// means holds the capacity, the scaling metric and the load, in that order.
 	return &Forecast{means[2], max(means[0]*means[1], 0) / p.Target}, nil
 }
 
 // predict renews the forecast of a group if that is due, and then returns errChanged.
 func (s *Service) predict(ctx context.Context, g *Group) error {
 	p, now, floor := g.prediction(), time.Now(), 0
+	// An Until more than an hour away means that the clock was set back.
 	if p == nil || now.Before(p.Until) && p.Until.Sub(now) <= time.Hour {
 		return nil
 	}
@@ -155,10 +157,12 @@ func (s *Service) predict(ctx context.Context, g *Group) error {
 					"Its metrics could not be read in time. The last forecast remains in effect.")
 			}
 			p.Floor, p.Until = floor, present.Add(time.Hour)
+			// The next hour is not covered yet, so recompute when its scheduling buffer begins.
 			if coming.Equal(present) {
 				p.Until = p.Until.Add(-seconds(p.Ahead))
 			}
 			if p.Headroom != nil {
+				// Cap the maximum at the group size limit, converted from instances to capacity units.
 				e.Max = max(e.Max, min(percentOf(floor, 100+*p.Headroom), e.maxMembers()/2*e.unit()))
 			}
 			e.setDesired(e.clamp(e.Desired), 0, "a predictive scaling policy applied its forecast")

@@ -63,6 +63,7 @@ func (e *edit) putHook(h Hook) error {
 	old := cmp.Or(find(e.Hooks, h.Name), &Hook{Timeout: new(3600), DefaultResult: resultAbandon})
 	h = Hook{h.Name, cmp.Or(h.Transition, old.Transition), cmp.Or(h.Metadata, old.Metadata),
 		cmp.Or(h.Timeout, old.Timeout), cmp.Or(h.DefaultResult, old.DefaultResult),
+		// A nil Target keeps the old one, and an empty one becomes nil.
 		opt.NonZero(opt.Value(cmp.Or(h.Target, old.Target))), h.Role}
 	if h.Target != nil {
 		h.Role = cmp.Or(h.Role, old.Role)
@@ -152,6 +153,7 @@ func (e *edit) complete(m *Member, hook, result, whyAbandoned string) {
 		e.abandon(m, cancelled, "Instance failed to complete user's Lifecycle Action: Lifecycle Action of the hook "+
 			hook+" was abandoned: "+whyAbandoned)
 	default:
+		// Clearing Reused terminates the instance instead of returning it to the warm pool.
 		m.Waits, m.Reused = nil, false
 	}
 }

@@ -59,6 +59,7 @@ func (s *Service) request(
 	}
 	if src.Configuration != "" {
 		var err error
+		// draft is a launch configuration that is being created with the group and is not stored yet.
 		c := g.draft
 		if c == nil {
 			c, err = s.Configuration(ctx, g.Account, src.Configuration)
@@ -178,9 +179,11 @@ func (s *Service) trySubnets(ctx context.Context, g *Group, want growth) (failur
 	left := slices.DeleteFunc(slices.Clone(g.Subnets), func(s Subnet) bool {
 		return want.zone != "" && s.Zone != want.zone
 	})
+	// Shuffle first, so that the stable sort breaks ties at random.
 	rand.Shuffle(len(left), func(a, b int) { left[a], left[b] = left[b], left[a] })
 	slices.SortStableFunc(left, func(a, b Subnet) int { return counts[a.Zone] - counts[b.Zone] })
 	for n, subnet := range left {
+		// After a failure, a balanced-only group tries only zones that are equally empty, with one instance.
 		if n > 0 && g.BalancedOnly {
 			want.count = 1
 			if counts[subnet.Zone] > counts[left[0].Zone] {

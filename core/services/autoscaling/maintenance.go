@@ -30,6 +30,7 @@ func (s *Settings) checkMaintenance() error {
 // bounds returns how much capacity must stay available, and how much may be active. They differ by at least a member.
 func (g *Group) bounds(p Maintenance) (least, most int) {
 	least, most = percentOf(g.Desired, p.MinHealthy), g.Desired*p.MaxHealthy/100
+	// Rounding left no room, and the policy forbids exceeding the desired capacity, so terminate first.
 	if least >= most && p.MinHealthy < 100 && p.MaxHealthy == 100 {
 		least--
 	}
@@ -42,9 +43,11 @@ func (g *Group) bounds(p Maintenance) (least, most int) {
 // hasExpired reports whether a member has certainly reached the maximum lifetime.
 func (r *review) hasExpired(m *Member) bool {
 	end := m.Launched.Add(seconds(r.MaxLifetime))
+	// due also schedules another review if the time is still ahead.
 	if r.MaxLifetime == 0 || m.Protected || !r.due(end) {
 		return false
 	}
+	// earliest is a lower bound on the true time. The clock may be fast, so check again in a minute.
 	if r.earliest.Before(end) {
 		r.due(r.now.Add(time.Minute))
 		return false
@@ -59,6 +62,7 @@ func (r *review) maintain() (surge int) {
 		return 0
 	}
 	for _, m := range r.Members {
+		// Unhealthy holds the failed check, if any. runs reports that a scaling process is not suspended.
 		m.Outdated = m.inService() && (m.Unhealthy != "" && r.runs(processReplace) || r.hasExpired(m))
 	}
 	old := r.members(func(m *Member) bool { return m.Outdated })

@@ -78,6 +78,7 @@ func (e *edit) saveMembers() error {
 	hasRows := e.MembersVersion != ""
 	next, rest := make([]*Member, len(e.Members)), e.stored // both are in the order in which the members have joined
 	for n, m := range e.Members {
+		// Stored members that precede m have left the group.
 		for ; len(rest) > 0 && rest[0].ID != m.ID; rest = rest[1:] {
 			e.deleteMember(rest[0])
 		}
@@ -111,6 +112,7 @@ func (e *edit) putMember(old, m *Member) error {
 		return err
 	}
 	e.tx.Batch.Put(e.memberRow(m), value)
+	// Update the row that instance metadata reads, if the state has changed. No row means InService.
 	switch state := m.targetState(); state {
 	case old.targetState():
 	case membership.InService:

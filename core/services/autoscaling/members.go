@@ -17,6 +17,7 @@ const maxNamed = 100
 
 func (e *edit) add(i *records.Instance, description, cause string) *Member {
 	m := &Member{memberFields: memberFields{
+		// Members are ordered by the number of the activity that adds them.
 		Number: e.Activities + 1, ID: i.ID, Type: i.Type, Zone: i.Zone, Image: i.Image,
 		Launched: records.Time(i.Created), Protected: e.ProtectNew,
 		Weight: e.weight(e.types, i.Type, 0), Spot: i.SpotRequest != "",
@@ -102,6 +103,7 @@ func (e *edit) userRequest(id, what string, delta int) (cause string, err error)
 		return "", Invalid("AutoScalingGroup %s has max-size=%d. To add the instances, please update the "+
 			"AutoScalingGroup sizes appropriately.", e.Name, e.Max)
 	case delta == 0:
+		// The launch of the replacement reports the same cause.
 		e.Cause = e.because(request, id, what)
 		return e.Cause, nil
 	}
@@ -129,9 +131,12 @@ func (s *Service) Remove(
 		}
 		delta := 0
 		if decrement && m.active() {
+			// A weighted member may exceed the desired capacity. At zero, subtract 1 so that userRequest rejects the
+			// call.
 			delta = -min(m.capacity(), max(e.Desired, 1))
 		}
 		cause, err := e.userRequest(m.ID, what, delta)
+		// An error discards the whole edit, including this move.
 		e.move(m, to, description, cause)
 		return err
 	})

@@ -64,6 +64,7 @@ type gauges struct {
 func (all *gauges) set(key string, g *Group) {
 	var values []metric.Value
 	names := g.Metrics
+	// Predictive scaling needs the capacity history even if the user has not enabled that metric.
 	if slices.ContainsFunc(g.Policies, Policy.predicts) {
 		names = sortedSet(append([]string{CapacityMetric}, names...))
 	}

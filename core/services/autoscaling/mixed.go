@@ -125,6 +125,7 @@ func (s *Service) choices(ctx context.Context, account string, l *Launcher) (all
 }
 
 func (x *Mixed) inMarkets(c choice) (all []choice) {
+	// Empty but not nil: On-Demand, whatever the template says.
 	c.market = (launch.Parameters{})
 	if x.uses(false) {
 		all = append(all, c)
@@ -165,6 +166,7 @@ func (s *Service) prefer(g *Group, all []choice, want *growth) []choice {
 	if x == nil {
 		return all
 	}
+	// lack is the On-Demand capacity still missing. It is launched before any Spot capacity.
 	lack := x.onDemand(g.Desired) - g.capacity(func(m *Member) bool { return m.active() && !m.Spot && !m.Outdated })
 	spot := lack <= 0
 	if want.zone != "" {

@@ -79,6 +79,7 @@ func (s *Service) send(ctx context.Context, n *notice) error {
 		return err
 	}
 	who.ContextKeys = iam.RequestKeys{"aws:requestedregion": {s.cfg.Region}, "aws:securetransport": {"true"}}
+	// Lifecycle action messages have no Event, and carry no group ARN.
 	if n.Message["Event"] != nil {
 		n.Message["AutoScalingGroupARN"] = group
 	}
@@ -152,6 +153,7 @@ func (s *Service) DeleteNotification(ctx context.Context, ref Ref, name string) 
 // announceActivities queues SNS notifications for the launches and terminations that have just finished.
 func (e *edit) announceActivities() error {
 	for number, o := range e.progress {
+		// Skip unfinished activities, and those that have dropped out of the stored history.
 		if len(e.Notifications) == 0 || !isFinal(o.status) || number <= expired(e.lastStored) {
 			continue
 		}
@@ -190,6 +192,7 @@ func (e *edit) actionToken(m *Member, hook string) string {
 // announceAction notifies a lifecycle hook's target of a new pending action.
 func (e *edit) announceAction(m *Member, h Hook) {
 	inside, outside := "AutoScalingGroup", "EC2"
+	// The member moves between the group and the warm pool, or else, if Warm is set, between the pool and EC2.
 	if m.Reused || m.FromPool && h.Transition == OnLaunch {
 		outside = "WarmPool"
 	} else if m.Warm != "" {

@@ -162,6 +162,7 @@ func (s *Service) PutPolicy(ctx context.Context, ref Ref, p *Policy) error {
 			ARN: s.ARN(e.Account, "scalingPolicy", uuid.NewString(),
 				"autoScalingGroupName/"+e.Name+":policyName/"+p.Name),
 		})
+		// other belongs to the policy that already has the mode ForecastAndScale, if any.
 		if other := e.prediction(); other != nil && other != old.Prediction && opt.Value(p.Prediction).Scales {
 			return Invalid("Only one predictive scaling policy of a group can have the mode ForecastAndScale.")
 		}

@@ -41,6 +41,7 @@ func (p *WarmPool) checkLaunch(l *launch.Launch) error {
 // PutPool creates or changes the warm pool of a group. Instances that are in the pool keep their state.
 func (s *Service) PutPool(ctx context.Context, caller ec2policy.Caller, ref Ref, set func(*WarmPool)) error {
 	return s.change(ctx, ref, func(e *edit) error {
+		// Clearing NotBefore cancels the backoff after failed launches.
 		e.Pool, e.Retry.NotBefore = cmp.Or(e.Pool, &WarmPool{State: poolStopped}), time.Time{}
 		if e.Pool.Deleting {
 			return Invalid("The warm pool of the group %s is being deleted.", e.Name)
@@ -98,6 +99,7 @@ func (m *Member) LifecycleState() string {
 		return "Warmed:" + m.Warm
 	case m.State == EnteringPool:
 		return "Warmed:Pending:Proceed"
+	// A member returning to the pool passes through the Terminating states, which the API shows as Pending.
 	case m.Reused:
 		return "Warmed:Pending" + strings.TrimPrefix(string(m.State), string(Terminating))
 	}
@@ -146,6 +148,7 @@ func (r *review) scalePool() {
 	cause := r.because("the warm pool was adjusted to a size of %d", lack)
 	awaited := max(0, r.Desired-r.count((*Member).active)) // instances that the group will still take from the pool
 	for _, m := range r.members((*Member).pooled) {
+		// Keep a member that is needed and usable, or any member while terminations are suspended.
 		if !r.Pool.Deleting && (lack+awaited > 0 && m.fitsPool(zones) || !r.runs(processTerminate)) {
 			lack--
 		} else {
@@ -162,6 +165,7 @@ func (r *review) scalePool() {
 // advanceWarm is like advance for a member that is in the warm pool, or on its way there.
 func (r *review) advanceWarm(m *Member, i *records.Instance) (err error) {
 	var finding string
+	// A deliberately stopped instance would fail the health check.
 	if m.pending() || m.Warm == poolRunning || i.Desired == records.Terminated {
 		if finding, err = r.checkHealth(m, i); err != nil {
 			return err
@@ -172,6 +176,7 @@ func (r *review) advanceWarm(m *Member, i *records.Instance) (err error) {
 		m.Unhealthy = cmp.Or(m.Unhealthy, finding)
 	case finding != "":
 		r.abandon(m, failed, "The instance could not enter the warm pool: "+cmp.Or(i.Reason.Message, finding))
+	// Wait for the instance to run, and then for its lifecycle hooks (Waits).
 	case m.State == Pending && (i.State != records.Running || r.startHooks(m, OnLaunch, PendingWait)):
 	case len(m.Waits) > 0:
 	case m.pending():
@@ -185,6 +190,7 @@ func (r *review) advanceWarm(m *Member, i *records.Instance) (err error) {
 			return nil
 		})
 	case i.State == records.Running:
+		// switchPower stops or hibernates it.
 		r.switching = append(r.switching, m)
 	}
 	return nil
@@ -224,6 +230,7 @@ func (s *Service) switchOne(ctx context.Context, g *Group, m *Member) error {
 	case poolHibernated:
 		_, err = s.cfg.Compute.Hibernate(ctx, g.Account, ids)
 	default:
+		// Warm is empty: the member is leaving the pool.
 		action = "StartInstances"
 		_, err = s.cfg.Compute.Start(ctx, role.Principal, ids)
 	}

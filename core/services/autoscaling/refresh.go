@@ -211,6 +211,7 @@ func (s *Service) changeRefresh(ctx context.Context, ref Ref, apply func(*edit, 
 
 func (e *edit) rollBack(f *Refresh, reason string) {
 	f.Status, f.Rollback = rollingBack, &Rollback{f.Progress, reason, e.now}
+	// Replace the members launched since the refresh began, unless they are known to match the old launch settings.
 	e.markOutdated(f, func(m *Member) bool {
 		mixed := cmp.Or(e.Launcher.Mixed, opt.Value(f.Desired).Mixed) != nil
 		return !m.Launched.Before(f.Start) && (mixed || m.Source != e.Launcher.Source)
@@ -243,9 +244,11 @@ func (r *review) advanceRefresh() (surge int) {
 		return 0
 	}
 	if len(f.Alarms) > 0 {
+		// Schedule the next review.
 		r.due(r.now.Add(alarmInterval))
 	}
 	least, most := r.bounds(Maintenance{f.MinHealthy, f.MaxHealthy})
+	// present is the surge that already exists. Returning it holds the capacity steady.
 	present := max(0, min(r.capacity((*Member).active), most)-r.Desired)
 	switch {
 	case f.Status == cancelling:
@@ -265,6 +268,7 @@ func (r *review) advanceRefresh() (surge int) {
 	old := r.members(f.replaces)
 	available := r.capacity(func(m *Member) bool { return m.Outdated && m.inService() || r.ready(m, *f.Warmup) })
 	todo := len(old) - f.spared()
+	// Count the outdated members, plus the replacements that are not ready yet.
 	remaining := min(f.Total, len(old)+max(0, r.Desired-available+r.largestWeight()-1)/r.largestWeight())
 	if remaining < f.Remaining {
 		f.Progress, f.Progressed = Progress{100 * (f.Total - remaining) / f.Total, remaining}, r.now

@@ -53,6 +53,7 @@ func (g *Group) withReservations(choices []choice) (all []choice) {
 			if !c.spot() {
 				c.reservation = attempt
 			} else if n > 0 {
+				// The first attempt has already added this Spot choice.
 				continue
 			}
 			all = append(all, c)

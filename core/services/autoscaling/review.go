@@ -54,6 +54,7 @@ func (r *review) run() error {
 	r.settleAttachments()
 	for _, m := range slices.Clone(r.Members) {
 		m.Weight = r.weight(r.types, m.Type, m.Weight)
+		// Avoid reading the instance of a member that is known to be healthy and has nothing pending.
 		if r.healthy[m.ID] && m.inService() && m.Unhealthy == "" && len(m.Waits) == 0 &&
 			r.checkBalancers(m, nil) == "" {
 			continue
@@ -91,6 +92,7 @@ func (r *review) advance(m *Member, i *records.Instance) error {
 	case m.IsWarm() && !m.terminating():
 		return r.advanceWarm(m, i)
 	case m.Starting:
+		// The member comes from the warm pool. Starting stays set until its instance has been told to start.
 		if m.Starting = i.Desired == records.Stopped; m.Starting && i.State == records.Stopped {
 			r.switching = append(r.switching, m)
 		}
@@ -100,6 +102,7 @@ func (r *review) advance(m *Member, i *records.Instance) error {
 		if i.Desired == records.Terminated {
 			r.terminate(m, r.because("an instance in standby was terminated outside of the group"))
 		}
+	// shutDown has already asked the instance to terminate.
 	case m.Ending:
 		if i.State == records.Terminated {
 			r.release(m)
@@ -109,6 +112,7 @@ func (r *review) advance(m *Member, i *records.Instance) error {
 			r.enter(m, TerminatingProceed)
 			return r.shutDown(m, i)
 		}
+	// The member is leaving service. Wait until the load balancers are known to have drained it.
 	case r.traffic.err != nil, i.State == records.Running && r.traffic.has(m, balancer.Draining):
 		r.poll()
 	case m.State == EnteringStandby:
@@ -131,6 +135,7 @@ func (r *review) release(m *Member) {
 }
 
 func (r *review) shutDown(m *Member, i *records.Instance) error {
+	// The instance returns to the warm pool instead of terminating.
 	if m.Reused {
 		m.Reused = false
 		r.enter(m, EnteringPool)
@@ -177,6 +182,7 @@ func (r *review) advanceActive(m *Member, i *records.Instance) error {
 		m.Unhealthy = finding
 		r.abandon(m, failed, "Instance became unhealthy while waiting for instance to be in InService state. "+
 			"Termination Reason: "+cmp.Or(i.Reason.Message, finding))
+	// Wait for the instance to run, and then for its lifecycle hooks (Waits).
 	case m.State == Pending && (i.State != records.Running || r.startHooks(m, OnLaunch, PendingWait)):
 	case len(m.Waits) > 0:
 	case m.State != PendingProceed && len(r.Balancers) > 0:

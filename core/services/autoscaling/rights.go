@@ -110,6 +110,7 @@ func (s *Service) admitTemplates(ctx context.Context, g *Group, caller ec2policy
 		return err
 	}
 	for _, c := range all {
+		// Record the version that the dry run covers, so that checkVersion can skip it.
 		c.from.Checked = c.Version
 	}
 	return s.dryRun(ctx, g, caller, all)
@@ -130,6 +131,7 @@ func (s *Service) dryRun(ctx context.Context, g *Group, caller ec2policy.Caller,
 			if err != nil {
 				return err
 			}
+			// A targeted reservation fits only one type and zone, so the other combinations are expected to be invalid.
 			if err := s.cfg.Launch.Check(ctx, r); err != nil && !(c.targeted() && errs.KindOf(err) == errs.Invalid) {
 				return err
 			}

@@ -61,6 +61,7 @@ func (s *Service) readGroup(v kv.View, ref Ref) (*Group, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A different ID means that the group was deleted and its name reused.
 	if g == nil || ref.ID != "" && ref.ID != g.ID {
 		return nil, notFound("AutoScalingGroup name not found - AutoScalingGroup '%s' not found", errs.Clip(ref.Name))
 	}

@@ -66,6 +66,7 @@ func (a *Schedule) recurrence() (func(time.Time) time.Time, error) {
 // PutSchedule creates or replaces a scheduled action.
 func (s *Service) PutSchedule(ctx context.Context, ref Ref, a Schedule) error {
 	after, err := a.recurrence()
+	// Check the sizes against each other only, using a group with the widest possible bounds.
 	_, _, _, badSizes := a.resolve(&Group{Max: MaxCapacity})
 	if err := cmp.Or(checkName("ScheduledActionName", a.Name), err, badSizes); err != nil {
 		return err
@@ -117,6 +118,7 @@ func (r *review) runSchedules() {
 	var due []Schedule
 	for n := range r.Schedules {
 		a := &r.Schedules[n]
+		// due also schedules another review of the group if the time is still ahead.
 		if !r.due(a.Next) {
 			continue
 		}
@@ -124,6 +126,7 @@ func (r *review) runSchedules() {
 		a.Next = time.Time{}
 		if after, err := a.recurrence(); err == nil { // already validated by PutSchedule
 			a.Next = after(r.now.Add(-min(r.now.Sub(run.Next), catchUp)))
+			// Skip missed occurrences: run.Next becomes the latest past one, and a.Next the first future one.
 			for ; !a.Next.IsZero() && r.due(a.Next); a.Next = after(a.Next) {
 				run.Next = a.Next
 			}
@@ -131,6 +134,7 @@ func (r *review) runSchedules() {
 		due = append(due, run)
 	}
 	r.Schedules = slices.DeleteFunc(r.Schedules, func(a Schedule) bool { return a.Next.IsZero() })
+	// While scheduled actions are suspended, those that come due are dropped.
 	if !r.runs(processSchedules) {
 		return
 	}

@@ -163,6 +163,7 @@ func (s *Service) create(ctx context.Context, tx *records.Tx, caller ec2policy.C
 			return err
 		}
 	}
+	// Preset tags come from a calling service, such as CloudFormation.
 	for _, t := range tags.FromMap(preset.Of(ctx).Tags) {
 		e.Tags = append(e.Tags, Tag{Tag: t, Propagate: true})
 	}
@@ -214,6 +215,7 @@ func (s *Service) apply(ctx context.Context, e *edit, caller ec2policy.Caller, u
 	if err != nil {
 		return err
 	}
+	// The two launchers differ during an instance refresh with a desired configuration.
 	return cmp.Or(e.checkCombination(&e.Launcher), e.checkCombination(e.launcher()))
 }
 
@@ -231,6 +233,7 @@ func (s *Service) applyLaunch(ctx context.Context, e *edit, caller ec2policy.Cal
 	if err := e.Reservations.check(); err != nil {
 		return err
 	}
+	// The new settings may fix failed launches, so cancel the backoffs.
 	e.Retry.NotBefore, e.RebalanceAfter = time.Time{}, time.Time{}
 	if u.Launch != nil {
 		if e.Launcher, err = u.Launch(e.Launcher); err != nil {
@@ -252,6 +255,7 @@ func (s *Service) setSubnets(e *edit, zones, subnets []string) error {
 	}
 	defer nets.Release()
 	zones = sortedSet(zones)
+	// A Subnet without an ID stands for a zone. Zones alone never replace explicit subnets; they must match them.
 	if len(subnets) > 0 {
 		e.Subnets = nil
 	} else if len(zones) > 0 && (e.Subnets == nil || e.Subnets[0].ID == "") {
@@ -369,6 +373,7 @@ func (s *Service) Delete(ctx context.Context, ref Ref, force bool) error {
 			e.Deleting, e.removed, e.Min, e.Max, e.Desired = true, len(e.Members) == 0, 0, 0, 0
 			e.Policies, e.Schedules, e.Hooks, e.Suspended, e.Pool = nil, nil, nil, nil, nil
 			for _, m := range e.Members {
+				// Stop waiting for lifecycle hooks, and return no member to the warm pool.
 				m.Waits, m.Reused = nil, false
 				if !m.terminating() && m.State != Detaching {
 					e.terminate(m, e.because("a user request force deleted the AutoScalingGroup"))

@@ -23,6 +23,7 @@ func (s *Service) AliasTargets(ctx context.Context, v kv.View, account string) (
 			if err != nil {
 				return err
 			}
+			// A frontend is the network's record of a load balancer's interfaces.
 			if f := tx.nets.Frontend(row.Record.ID); f != nil {
 				all[strings.ToLower(tx.DNSName(row.Record))] = AliasTarget{f.ID, s.cfg.Network.FrontendName(f)}
 			}

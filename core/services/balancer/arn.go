@@ -64,6 +64,7 @@ func (tx *Tx) Find(kind Kind, arn string) (r Resource, err error) {
 	if kind == "" {
 		kind = Kind(parts[0])
 	}
+	// length counts path segments, as in loadbalancer/app/NAME/HEX. A listener adds one, and a rule another.
 	title, length, missing := "load balancer", 4, BalancerNotFound
 	switch kind {
 	case KindGroup:
@@ -77,6 +78,7 @@ func (tx *Tx) Find(kind Kind, arn string) (r Resource, err error) {
 	default:
 		kind = KindBalancer
 	}
+	// Rebuilding the ARN rejects another service, region or account.
 	if arn != tx.ARN(path) || Kind(parts[0]) != kind || len(parts) != length || len(path) > 128 ||
 		length > 3 && parts[1] != "app" && parts[1] != "net" {
 		return r, Invalid("'%s' is not a valid %s ARN", arn, title)

@@ -35,6 +35,7 @@ func (t Threshold) check(leastCount int) error {
 // CheckAttributes returns an error that names all attributes with invalid values.
 func (b *Balancer) CheckAttributes() error {
 	a := &b.Attributes
+	// A zero value means the default, so cmp.Or substitutes a value that passes.
 	return Join(a.AccessLog.check("access"), a.ConnectionLog.check("connection"), a.HealthLog.check("health check"),
 		checkRange("The idle timeout", a.IdleSeconds, 1, 4000),
 		checkRange("The client keep-alive", cmp.Or(a.KeepAliveSeconds, DefaultKeepAliveSeconds), 60, week),

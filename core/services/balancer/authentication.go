@@ -88,6 +88,7 @@ func (tx *Tx) SetClientSecret(b *Balancer, r *Rule, secret iam.Secret) error {
 	if !consistsOf(secret.Reveal(), maxProviderText, printable) {
 		return Invalid("The client secret must have 1 to %d printable ASCII characters", maxProviderText)
 	}
+	// The row key is the encryption context, which binds the secret to this load balancer.
 	row := string(BalancerRow(b.Account, b.ID))
 	r.SealedSecret = tx.cfg.Sealer.Seal(row, secret)
 	if b.SealedSeed == nil {

@@ -36,6 +36,7 @@ func (t Type) Prefix() string {
 // balancer returns the load balancer with the given ID, or nil.
 func (tx *Tx) balancer(id string) (*Balancer, error) {
 	b, err := load(tx, &balancerTable, tx.balancers, rowName(id))
+	// Rows are keyed by name, so the row may belong to a newer load balancer with another ID.
 	if b == nil || !matches(id, b.ID) {
 		return nil, err
 	}
@@ -47,6 +48,7 @@ func (tx *Tx) BalancerNamed(name string) (*Balancer, error) {
 	if err := checkName("load balancer", name); err != nil {
 		return nil, err
 	}
+	// This finds Network Load Balancers too: the two types share a namespace.
 	b, err := tx.balancer(Application.Prefix() + name)
 	if b == nil && err == nil {
 		err = notFound(BalancerNotFound, "Load balancers '[%s]' not found", name)
@@ -70,6 +72,7 @@ func (tx *Tx) Classic(name string) (r Resource, err error) {
 // Balancers returns a read-only page of up to limit Application and Network Load Balancers whose names are greater than
 // after. next is the value of after for the next page, or "".
 func (tx *Tx) Balancers(after string, limit int) (page []*Balancer, next string, err error) {
+	// Application and Network Load Balancers share one row name prefix.
 	return list(tx, &balancerTable, rowName(Application.Prefix()), after, limit)
 }
 
@@ -119,6 +122,7 @@ func (tx *Tx) CreateBalancer(b *Balancer) (*Balancer, error) {
 	case b.Type == Classic && len(b.Listeners) == 0:
 		return nil, Invalid("Listeners cannot be empty")
 	case b.Type == Classic:
+		// A classic load balancer has an implicit target group with the same ID.
 		tx.groups[rowName(b.ID)] = &TargetGroup{
 			ID: b.ID, Account: b.Account, VPC: b.VPC, DrainSeconds: 300, SkipDraining: true,
 			Check: HealthCheck{
@@ -146,6 +150,7 @@ func (tx *Tx) DeleteBalancer(b *Balancer) error {
 	if b.Attributes.DeletionProtection {
 		return Refuse(NotPermitted, "Load balancer '%s' cannot be deleted because deletion protection is enabled", b.ID)
 	}
+	// A nil entry deletes the row at commit.
 	tx.balancers[rowName(b.ID)] = nil
 	if b.Type == Classic {
 		tx.groups[rowName(b.ID)] = nil

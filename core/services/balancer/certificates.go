@@ -128,6 +128,7 @@ func (tx *Tx) Import(c *Certificate, body, chain string, key iam.Secret) error {
 		if b, err := tx.balancer(id); err != nil {
 			return err
 		} else if b != nil {
+			// Changing the load balancer's row makes its hosts reload the certificate.
 			b.Reimports++
 		}
 	}

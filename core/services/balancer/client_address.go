@@ -32,6 +32,7 @@ func (tx *Tx) disableClientIPPreservation() error {
 		}
 	}
 	for key, g := range tx.groups {
+		// A nil entry is an absent or deleted group.
 		if g == nil || g.HideClient {
 			continue
 		}

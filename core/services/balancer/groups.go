@@ -12,6 +12,7 @@ const groupPrefix = "targetgroup/"
 // group returns the target group with the given ID, or nil.
 func (tx *Tx) group(id string) (*TargetGroup, error) {
 	g, err := load(tx, &groupTable, tx.groups, rowName(id))
+	// Rows are keyed by name, so the row may belong to a newer group with another ID.
 	if g == nil || !matches(id, g.ID) {
 		return nil, err
 	}
@@ -69,6 +70,7 @@ func (g *TargetGroup) SetCheckProtocol(p Protocol) {
 	switch {
 	case !p.IsHTTP():
 		c.Path, c.Codes = "", ""
+	// Already an HTTP check: keep its path and codes.
 	case c.Path != "":
 	case g.Protocol.IsHTTP() || isClassic(g.ID):
 		c.Path, c.Codes = "/", "200"
@@ -99,6 +101,7 @@ func (tx *Tx) DeleteGroup(g *TargetGroup) error {
 	if g.Balancer != "" {
 		return Refuse("ResourceInUse", "Target group '%s' is currently in use by a listener or a rule", g.ID)
 	}
+	// A nil entry deletes the row at commit.
 	tx.groups[rowName(g.ID)] = nil
 	return nil
 }
@@ -119,6 +122,7 @@ func (tx *Tx) planGroup(old, g *TargetGroup) error {
 		protocols = append(protocols, TCP, TLS)
 	case !g.Protocol.IsHTTP():
 		protocols = append(protocols, TCP)
+	// Only classic and non-HTTP groups may have a timeout equal to the interval. HealthCheck.check rejects longer ones.
 	case g.Check.TimeoutSeconds == g.Check.IntervalSeconds:
 		return g.Check.timeoutTooLong()
 	}
@@ -156,6 +160,7 @@ func (c *HealthCheck) check(grpc bool) error {
 	return nil
 }
 
+// validCodes reports whether codes is a list such as "200,300-399" within the given bounds.
 func validCodes(codes string, lowest, highest uint64) bool {
 	for item := range strings.SplitSeq(codes, ",") {
 		least := lowest

@@ -63,6 +63,7 @@ func (s *Service) DeregisterInstances(ctx context.Context, account, ref string, 
 func (s *Service) InstanceHealth(ctx context.Context, account, ref string) (map[string]string, error) {
 	states := map[string]string{}
 	return states, s.View(ctx, account, onGroup(ref, func(tx *Tx, g *TargetGroup) error {
+		// nil selects all targets.
 		all, err := tx.Health(g, nil)
 		for _, h := range all {
 			if h.Port == g.Port {

@@ -13,8 +13,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// isImported reports whether ref names an ACM certificate rather than an IAM server certificate. Listeners refer to
-// certificates by ID, because a server certificate's ARN changes when it is renamed.
+// isImported reports whether ref names an ACM certificate rather than an IAM server certificate. Only ACM's IDs, which
+// are UUIDs, contain hyphens. Listeners refer to certificates by ID, because a server certificate's ARN changes when it
+// is renamed.
 
 func isImported(ref string) bool { return strings.Contains(ref, "-") }
 
@@ -33,6 +34,7 @@ func (tx *Tx) CertificateRef(arn string) (string, error) {
 	if err != nil {
 		return "", err
 	} else if stored.ID != "" {
+		// Fail the commit if the certificate is changed or deleted concurrently.
 		tx.batch.IfRevision(stored.Row, stored.Revision)
 		// IAM takes keys of any size, and a huge key would make each handshake costly.
 		_, err = parsePEM("certificate", stored.Body, maxChain)
@@ -82,6 +84,7 @@ func (tx *Tx) linkCertificates(old, b *Balancer) error {
 		case err != nil:
 		case !slices.Contains(before, ref):
 			err = userTable.Put(tx.tables(), ref, new(append(users, b.ID)))
+		// Still in use. In the remaining cases, the load balancer has dropped the certificate.
 		case slices.Contains(after, ref):
 		case len(users) > 1:
 			others := slices.DeleteFunc(users, func(id string) bool { return id == old.ID })

@@ -30,6 +30,7 @@ func (b *Balancer) AddListener(l *Listener) *Listener {
 }
 
 func (l *Listener) creationSettings() []any {
+	// Only classic listeners have a Backend.
 	if l.Backend != nil {
 		return []any{l.Protocol, l.Port, l.Certificate, l.Backend.Protocol, l.Backend.Port}
 	}
@@ -75,6 +76,7 @@ func (b *Balancer) checkListeners() error {
 		if err := cmp.Or(l.check(b.Type), l.CheckAttributes(), l.checkRules(b.Type)); err != nil {
 			return err
 		}
+		// The default rule does not count toward the limit.
 		rules, certificates = rules+len(l.Rules)-1, certificates+len(l.SNICertificates)
 	}
 	if _, err := b.Regexes(); err != nil {
@@ -115,6 +117,7 @@ func (tx *Tx) checkGroupsOf(l *Listener) error {
 			switch g, err := tx.Group(w.Group); {
 			case err != nil:
 				return err
+			// A classic listener has its own instance protocol, which Listener.check validates.
 			case l.Backend != nil:
 			case !l.Protocol.forwardsTo(g.Protocol), g.ToBalancer && l.Protocol != TCP:
 				return Refuse("IncompatibleProtocols",

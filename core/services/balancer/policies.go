@@ -151,6 +151,7 @@ func (p Policy) check() error {
 		case "": // a version or a cipher that is never offered may be turned off
 			valid = off && p.Type == NegotiationPolicy && consistsOf(a.Key, 64, "-_.")
 		}
+		// Value returns the first occurrence, so a mismatch means a duplicate with another value.
 		if !valid || p.Value(a.Key) != a.Value {
 			return Refuse(InvalidConfiguration, "The value '%s' of the attribute '%s' is not supported", a.Value, a.Key)
 		}
@@ -166,6 +167,7 @@ func (p Policy) check() error {
 	return err
 }
 
+// negotiation converts an SSL negotiation policy to TLS settings.
 func (p Policy) negotiation() (t TLSPolicy, err error) {
 	if name := p.Value(ReferencePolicy); name != "" || len(p.Attributes) == 0 {
 		if t, err = TLSPolicyNamed(cmp.Or(name, DefaultTLSPolicy)); err != nil {
@@ -221,6 +223,7 @@ func (b *Balancer) applyPolicies() error {
 }
 
 func (l *Listener) apply(p Policy) (err error) {
+	// A listener takes at most one stickiness policy and one negotiation policy.
 	switch takesCookie := l.Protocol.IsHTTP() && !l.Backend.Stickiness.Enabled; {
 	case p.Type == NegotiationPolicy && l.Protocol.IsSecure() && l.TLS.Name == "":
 		l.TLS, err = p.negotiation()

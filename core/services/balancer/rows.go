@@ -99,7 +99,8 @@ func BalancerRow(account, id string) []byte { return balancerTable.Key(account, 
 // GroupRow returns the key of a target group's row.
 func GroupRow(account, id string) []byte { return groupTable.Key(account, rowName(id)) }
 
-// matches reports whether ref is id, or names the same row without the random digits.
+// matches reports whether the record with ID id, which was looked up by ref's name, is the one that ref means. A ref of
+// the form TYPE/NAME, without the random suffix, matches any ID.
 func matches(ref, id string) bool { return ref == id || strings.Count(ref, "/") == 1 }
 
 // ReadBalancer returns a load balancer, or nil if it does not exist.

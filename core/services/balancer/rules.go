@@ -22,6 +22,7 @@ func NewRule(priority int) *Rule { return &Rule{ID: randomID(), Priority: priori
 
 // checkRules sorts and checks the rules.
 func (l *Listener) checkRules(t Type) error {
+	// Priority 0 marks the default rule, which sorts last.
 	slices.SortFunc(l.Rules, func(a, b *Rule) int {
 		return cmp.Compare(cmp.Or(a.Priority, math.MaxInt), cmp.Or(b.Priority, math.MaxInt))
 	})

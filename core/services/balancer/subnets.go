@@ -22,9 +22,11 @@ func (tx *Tx) SetSubnets(b *Balancer, subnets []Subnet) error {
 			return Refuse("SubnetNotFound", "The subnet ID '%s' is not valid", s.ID)
 		}
 		s.Zone, b.VPC = stored.Zone, cmp.Or(b.VPC, stored.VPC)
+		// chosen means that the request specifies an address in this subnet.
 		chosen := s.Address.IsValid() || s.IPv6.IsValid() || s.Allocation != ""
 		old := first(b.Subnets, func(old Subnet) bool { return old.ID == s.ID })
 		switch other := first(all, func(other Subnet) bool { return other.Zone == s.Zone }); {
+		// Ignore a subnet that is listed twice.
 		case other.ID == s.ID && !chosen:
 		case other.ID != "":
 			return Refuse(InvalidConfiguration,
@@ -40,6 +42,7 @@ func (tx *Tx) SetSubnets(b *Balancer, subnets []Subnet) error {
 		case chosen && old.ID != "" && old != s:
 			return Invalid("The addresses of the load balancer in the subnet '%s' cannot be changed", s.ID)
 		default:
+			// A subnet that is already attached keeps its addresses.
 			all = append(all, cmp.Or(old, s))
 		}
 	}
@@ -119,6 +122,7 @@ func (tx *Tx) SecurityGroupName(b *Balancer) string {
 // planInterfaces adds the changes of a load balancer's interfaces to the commit. An absent load balancer is the zero
 // value.
 func (tx *Tx) planInterfaces(old, b *Balancer) error {
+	// The IDs are equal for an update, and differ for a creation or deletion.
 	switch both := old.ID == b.ID; {
 	case equal(old.frontend(), b.frontend()):
 		return nil
@@ -144,6 +148,7 @@ func (tx *Tx) planInterfaces(old, b *Balancer) error {
 	return fromNetwork(err)
 }
 
+// frontend describes the load balancer's interfaces to package network.
 func (b *Balancer) frontend() network.FrontendSpec {
 	spec := network.FrontendSpec{ID: b.ID, Description: "ELB " + b.Dimension(), Internal: b.Internal, Groups: b.Groups,
 		Dualstack: b.Dualstack, ZoneAffinity: b.Attributes.ZoneAffinity}

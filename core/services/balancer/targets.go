@@ -104,6 +104,7 @@ func (tx *Tx) Targets(g *TargetGroup) (present []Target, _ error) {
 		if err != nil {
 			return nil, err
 		}
+		// An instance has no zone once it is terminated. DrainUntil is zero until deregistration.
 		if (g.ByIP || at.zone != "") && (t.DrainUntil.IsZero() || t.DrainUntil.After(tx.now)) {
 			present = append(present, t)
 		}
@@ -131,6 +132,7 @@ func (g *TargetGroup) invalidTarget(id string) error {
 // Register adds targets to a group, or ends their draining. The reason of the error for a target outside of the group's
 // VPC is InvalidTarget, or InvalidInstance for a classic load balancer.
 func (tx *Tx) Register(g *TargetGroup, targets []TargetID) (err error) {
+	// Prune drained and terminated targets first.
 	if g.Targets, err = tx.Targets(g); err != nil {
 		return err
 	}
@@ -154,6 +156,7 @@ func (tx *Tx) Register(g *TargetGroup, targets []TargetID) (err error) {
 // Deregister starts the draining of targets. It ignores well-formed targets that are not registered, or that drain.
 func (tx *Tx) Deregister(g *TargetGroup, targets []TargetID) (err error) {
 	until := tx.now
+	// A group without a load balancer has no connections to drain.
 	if !g.SkipDraining && g.Balancer != "" {
 		until = until.Add(time.Duration(g.DrainSeconds) * time.Second)
 	}
@@ -210,6 +213,7 @@ func (tx *Tx) Health(g *TargetGroup, only []TargetID) (all []Health, _ error) {
 		case len(tx.hostsOf(b.ID)) == 0 && state != "provisioning":
 			h = Health{id, Unavailable, "Elb.InternalError", "No host serves the load balancer"}
 		default:
+			// Ignore results from an earlier registration of the same target.
 			o := first(observed, func(o Observation) bool {
 				return o.TargetID == id &&
 					o.Registered.Equal(t.Registered)

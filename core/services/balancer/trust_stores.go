@@ -113,6 +113,7 @@ func (s *Service) ReadFile(ctx context.Context, who iam.Principal, f File, missi
 // trustStore returns the trust store with the given ID, or nil.
 func (tx *Tx) trustStore(id string) (*TrustStore, error) {
 	s, err := load(tx, &trustTable, tx.trustStores, nameIn(id))
+	// Rows are keyed by name, so the row may belong to a newer trust store with another ID.
 	if s == nil || !matches(id, s.ID) {
 		return nil, err
 	}
@@ -150,6 +151,7 @@ func (tx *Tx) DeleteTrustStore(s *TrustStore) error {
 	if len(s.Balancers) > 0 {
 		return Refuse("TrustStoreInUse", "The trust store '%s' is currently in use by a listener", s.ID)
 	}
+	// A nil entry deletes the row at commit.
 	tx.trustStores[s.Name()] = nil
 	return nil
 }

@@ -82,6 +82,7 @@ func equal(a, b any) bool { return bytes.Equal(toJSON(a), toJSON(b)) }
 
 // flush validates the records that the transaction has changed and writes them to the batch.
 func (tx *Tx) flush(ctx context.Context) error {
+	// Load balancers go first, because planning them modifies their target groups and trust stores.
 	planBalancer := func(old, b *Balancer) error { return tx.planBalancer(ctx, old, b) }
 	if err := flushAll(tx, &balancerTable, tx.balancers, planBalancer); err != nil {
 		return err

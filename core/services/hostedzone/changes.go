@@ -67,6 +67,7 @@ func (s *Service) Apply(ctx context.Context, tx table.Tx, z *Zone, changes []Cha
 
 func (b *batch) load(name Name) (_ []*RecordSet, err error) {
 	if _, ok := b.byName[name]; !ok {
+		// The trailing space selects the name's own record sets, without its subdomains.
 		b.byName[name], err = All(&recordSets, b.tx.View, b.tx.Account, subtree(b.zone.ID, name)+" ")
 	}
 	return b.byName[name], err

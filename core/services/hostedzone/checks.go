@@ -57,6 +57,7 @@ type Status struct {
 // Connects reports whether the check connects to an endpoint.
 func (c *CheckConfig) Connects() bool { return c.Type != Calculated && c.Type != OfAlarm }
 
+// unhealthy returns the status for routing. A disabled check counts as passing, and Inverted then flips the result.
 func (c *CheckConfig) unhealthy(s Status) bool { return (s.Failing && !c.Disabled) != c.Inverted }
 
 // LoadCheck returns a health check, which must exist.

@@ -26,6 +26,7 @@ func (s *Service) Assign(ctx context.Context, text, account string) error {
 	if !ok || strings.Contains(string(name), wildcard) {
 		return errs.New(errs.Invalid, "", "%q is not a domain", errs.Clip(text))
 	}
+	// Domain rows are global, so they are stored under the empty account.
 	return s.Tables.Update(ctx, "", func(tx table.Tx) error {
 		switch old, err := domains.Load(tx, string(name)); {
 		case err != nil:
@@ -87,6 +88,7 @@ func publicZone(v kv.View, name Name) (*binding, error) {
 // below any older served zone is therefore served only if its parent delegates to it, as in AWS. A zone that has only
 // younger zones above it stays served. oldest is the earliest creation time among the result and its served ancestors.
 func servedZone(v kv.View, account string, name Name) (_ *binding, oldest time.Time, _ error) {
+	// Public zones are indexed under the pseudo-VPC named public.
 	b, err := closestZone(v, account, public, name)
 	if b == nil {
 		return nil, oldest, err
@@ -130,6 +132,7 @@ func (b *binding) delegatesTo(v kv.View, child *binding) (bool, error) {
 // closestZone returns the zone with the longest name that contains a name, and of several such zones the oldest.
 func closestZone(v kv.View, account, vpc string, name Name) (*binding, error) {
 	for ; name != ""; name = name.parent() {
+		// Bindings map zone names to zones, and sort oldest first.
 		for row, err := range bindings.List(v, account, table.Range{Prefix: bindingPrefix(vpc, name)}) {
 			return row.Record, err
 		}

@@ -80,6 +80,7 @@ func Declaration() table.Declaration {
 			Families: []controlstore.Family{{Prefix: domains.Prefix, Unowned: true, Owner: ownerOfDomain}},
 			Hosts: share.Rules{
 				{Prefix: bindings.Prefix, Route: routeBinding}, {Prefix: recordSets.Prefix, Route: routeRecordSet},
+				// A status has no route of its own; routeRecordSet adds it.
 				{Prefix: Statuses.Prefix, Route: func(_, _ []byte, _ *share.Routes) error { return nil }},
 			},
 		})

@@ -35,6 +35,7 @@ func fromZoneFile(text string) (Name, bool) {
 		return "", false
 	}
 	var name []byte
+	// The wire format is a sequence of length-prefixed labels, ending with a zero length.
 	for rest := wire[:]; rest[0] != 0; rest = rest[1+rest[0]:] {
 		for _, c := range rest[1 : 1+rest[0]] {
 			switch {
@@ -85,6 +86,7 @@ func checkValue(kind, value string) error {
 	problem := func(what string) error {
 		return badBatch("Invalid Resource Record: 'FATAL problem: %s encountered with '%s''", what, errs.Clip(value))
 	}
+	// unquoted is the text outside quotation marks, with each escape reduced to one harmless character.
 	unquoted := escape.ReplaceAllString(quoted.ReplaceAllString(value, ""), "x")
 	if (kind == "TXT" || kind == "SPF") && strings.TrimSpace(unquoted) != "" {
 		return problem("InvalidCharacterString (Value should be enclosed in quotation marks)")

@@ -63,6 +63,7 @@ func (s *Service) Resolve(ctx context.Context, q Query) (_ *dns.Msg, err error) 
 	} else {
 		l.zone, err = closestZone(l.View, q.Account, q.VPC, name)
 	}
+	// The public zones of a closed account are not served.
 	if l.zone == nil || q.VPC == "" && s.Closed(l.zone.Account) {
 		return nil, err
 	}
@@ -80,10 +81,12 @@ func (l *lookup) respond(name Name) *dns.Msg {
 	}
 	m := &dns.Msg{MsgHdr: dns.MsgHdr{Authoritative: true}}
 	exists := func(n Name) bool { return l.sets(subtree(l.zone.Zone, n), 1) != nil }
+	// If the name does not exist, try the wildcard below its closest existing ancestor.
 	for n := name; n != l.zone.Name && !exists(n); n = n.parent() {
 		name = wildcard + n.parent()
 	}
 	kind := dns.Type(l.query.Type).String()
+	// The trailing space excludes subdomains. A name that has only subdomains exists, and gets no NXDOMAIN.
 	if first := l.sets(subtree(l.zone.Zone, name)+" ", 1); first == nil && !exists(name) {
 		m.Rcode = dns.RcodeNameError
 	} else if first != nil && (first[0].Type == "CNAME" || l.query.Type == dns.TypeANY) { // RFC 8482
@@ -102,6 +105,7 @@ func (l *lookup) respond(name Name) *dns.Msg {
 func (l *lookup) referral(name Name) *dns.Msg {
 	var cut Name
 	for n := name; n != l.zone.Name; n = n.parent() {
+		// The delegation nearest the apex wins. DS records at the cut itself belong to the parent zone.
 		if (n != name || l.query.Type != dns.TypeDS) && l.sets(setsOf(l.zone.Zone, n, "NS"), 1) != nil {
 			cut = n
 		}
@@ -173,6 +177,7 @@ func (l *lookup) records(owner string, name Name, kind string, depth int) (all [
 		}
 		for _, value := range l.values(r) {
 			if rr, err := parseValue(kind, value); l.spend(0, err) {
+				// All records of a response share one TTL.
 				rr.Header().Name, rr.Header().Ttl = owner, uint32(opt.Or(chosen[0].TTL, aliasTTL))
 				all = append(all, rr)
 			}
@@ -219,6 +224,7 @@ func (l *lookup) choose(all []*RecordSet, depth int) []*RecordSet {
 	chosen, total := all[0], int64(0)
 	for _, r := range all {
 		weight := opt.Value(r.Weight)
+		// Take the failover primary, or sample by weight. If neither applies, the shuffle has chosen at random.
 		if total += weight; r.Failover == "PRIMARY" || weight > 0 && rand.Int64N(total) < weight {
 			chosen = r
 		}

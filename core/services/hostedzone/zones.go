@@ -76,6 +76,7 @@ func (s *Service) Create(tx table.Tx, z *Zone, vpc string) error {
 	if strings.HasPrefix(string(z.Name), wildcard) {
 		return Refuse("InvalidDomainName", "The name of a zone cannot begin with an asterisk.")
 	}
+	// The count starts with the NS and SOA record sets.
 	z.ID, z.Created, z.Count = NewID("Z"), time.Now(), 2
 	if err := references.Put(tx, z.Reference, &z.ID); err != nil {
 		return err

@@ -60,7 +60,8 @@ func (b *backup) partsToCopy() []*part {
 }
 
 // nextCopies returns for each series the backup whose copy has begun, or else the newest that has no copy. So after an
-// outage the paired region gets the newest data first.
+// outage the paired region gets the newest data first. backlog counts the backups that await a copy, and behind reports
+// whether any series is lagging.
 func (r *pass) nextCopies() (next map[series]*backup, backlog int, behind bool) {
 	next, counts := map[series]*backup{}, map[series]int{}
 	for _, b := range r.backups {
@@ -133,11 +134,13 @@ func (r *pass) recordOutcome(ctx context.Context, p *part, o outcome) (problem e
 	if p.image {
 		kind, row = ids.Image, records.ImageRow(p.id)
 	}
+	// A finished copy's state is its ID. Treat anything unrecognized from the paired region as waiting.
 	if o.State != copyStarted && ids.Check(kind, o.State) != nil {
 		o.State = copyWaiting
 	}
 	switch {
 	case o.Problem == "":
+		// busy makes the next pass come soon.
 		r.busy = true
 	case o.Operator:
 		problem = errs.New(errs.Internal, "", "The paired region responded %.300q", o.Problem)
@@ -149,6 +152,7 @@ func (r *pass) recordOutcome(ctx context.Context, p *part, o outcome) (problem e
 	}
 	state := tags.Tag{Key: copyTag, Value: o.State}
 	err := r.cfg.Tables.Update(ctx, r.account, func(tx table.Tx) error {
+		// Do not leave tags behind for a snapshot or image that has been deleted.
 		if _, err := tx.View.Get(row); err != nil {
 			return records.IgnoreNotFound(err)
 		}

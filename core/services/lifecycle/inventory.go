@@ -88,6 +88,7 @@ func (s *Service) readInventory(ctx context.Context, account, policy string, ima
 	var parts []*part
 	latest, clock := map[string]time.Time{}, s.cfg.Records.Time()
 	add := func(p *part, of string) {
+		// Other backups only update latest, unless they are dated in the future.
 		if p.tag(policyTag) == policy && (p.tag(originalTag) != "") == copies {
 			parts = append(parts, p)
 		} else if p.complete() && p.created.After(latest[of]) && !p.created.After(clock.Latest) {
@@ -135,6 +136,7 @@ func group(parts []*part, images bool) []*backup {
 		}
 		count, _ := strconv.Atoi(p.tag(partsTag))
 		b.parts = append(b.parts, p)
+		// An image backup needs its image, and a multi-volume backup all of its snapshots.
 		b.whole = b.parts[0].image == images && len(b.parts) >= count
 	}
 	return slices.SortedFunc(maps.Values(found), func(a, b *backup) int {
@@ -216,6 +218,7 @@ func (p *Plan) instanceTarget(v kv.View, i *records.Instance) (*target, error) {
 func userTags(lists ...[]tags.Tag) (all []tags.Tag) {
 	for _, t := range slices.Concat(lists...) {
 		taken := slices.ContainsFunc(all, func(other tags.Tag) bool { return other.Key == t.Key })
+		// Leave room for managedTag.
 		if !taken && t.Key != managedTag && !strings.HasPrefix(t.Key, "aws:") && len(all) < tags.MaxTags-1 {
 			all = append(all, t)
 		}

@@ -187,6 +187,7 @@ func Put(tx table.Tx, p *Policy) error {
 		if err != nil {
 			return err
 		}
+		// Keep the run counter, because existing backups are ordered by run number.
 		if err := statuses.Put(tx, p.ID, &Status{Runs: status.Runs}); err != nil {
 			return err
 		}

@@ -60,6 +60,7 @@ func (s *Service) receive(
 	}
 	r := &receiver{actor: actor{s, account, in.Role, ARN(peer, account, in.Policy)}, copies: map[string][]*part{},
 		expiry: expiry{Role: in.Role, Source: peer, Images: in.Images}}
+	// true selects the copies that this region already has.
 	have, err := s.readInventory(ctx, account, in.Policy, in.Images, true)
 	if err != nil {
 		return nil, nil, err
@@ -67,6 +68,7 @@ func (s *Service) receive(
 	for _, b := range have.backups {
 		for _, p := range b.parts {
 			r.copies[p.tag(originalTag)] = append(r.copies[p.tag(originalTag)], p)
+			// An image and its snapshots count as one pending copy.
 			if p.pending && p.image == in.Images {
 				r.pending++
 			}
@@ -81,6 +83,7 @@ func (s *Service) receive(
 	if !r.changed {
 		return &outcomes, nil, nil
 	}
+	// The expiry row lets this region delete expired copies without the paired region.
 	return &outcomes, nil, s.cfg.Tables.Update(ctx, account, func(tx table.Tx) error {
 		if old, err := expiries.Load(tx, in.Policy); err != nil {
 			return err
@@ -97,11 +100,13 @@ func (r *receiver) advance(ctx context.Context, o *order) (string, error) {
 		return "", Invalidf("The paired region is %s, not %s.", r.cfg.Region, errs.Clip(o.Rule.Region))
 	}
 	switch parts := r.copies[o.Original]; {
+	// There is no copy yet; start one below.
 	case len(parts) == 0 || parts[0].image != r.Images:
 	case parts[0].pending:
 		return copyStarted, nil
 	case parts[0].complete():
 		r.changed = true
+		// The state of a finished copy is its ID.
 		return parts[0].id, nil
 	case slices.ContainsFunc(parts, (*part).complete) && time.Since(parts[0].created) < time.Hour:
 		// Each failed attempt at this image leaves locked snapshots behind, so retry at most hourly.
@@ -124,6 +129,7 @@ func (r *receiver) advance(ctx context.Context, o *order) (string, error) {
 
 func (r *receiver) begin(ctx context.Context, o *order) error {
 	now := r.cfg.Records.Time()
+	// The copy gets these reserved tags, and a snapshot lock for its retention period.
 	m := snapshot.Management{
 		Tags:     append(o.Label.tags(o.Rule.Retention, now), tags.Tag{Key: originalTag, Value: o.Original}),
 		LockDays: min(int(o.Rule.Retention.after(now.Latest).Sub(now.Latest)/day), maxDays),

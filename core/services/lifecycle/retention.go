@@ -16,10 +16,11 @@ func (b *backup) timeIsUp(now kv.Time) bool { return !b.expires.IsZero() && now.
 
 // expired returns the backups of a policy that are to be deleted. backups has the newest first.
 func (p *Policy) expired(backups []*backup, targets map[string]*target, now kv.Time) (all []*backup) {
+	// Delete nothing while clock skew is suspected.
 	if now.Untrusted != nil {
 		return nil
 	}
-	// Per series: complete backups kept so far, and the latest run.
+	// Per series (schedule and target): complete backups kept so far, and the latest run.
 	newer, lastRun := map[series]int{}, map[series]int64{}
 	for _, b := range backups {
 		s, ends := p.schedule(b.schedule), false
@@ -32,6 +33,7 @@ func (p *Policy) expired(backups []*backup, targets map[string]*target, now kv.T
 		case p.Enabled && s.Copy != nil && b.complete() && b.awaitsCopy(now):
 		case !b.expires.IsZero():
 			abandoned := p.ExtendDeletion && (!p.Enabled || targets[b.target] == nil)
+			// The newest complete backup outlives its expiration, unless it is abandoned.
 			ends = b.timeIsUp(now) && (newer[b.series] > 0 || abandoned)
 		case s.Count > 0:
 			ends = newer[b.series] >= s.Count
@@ -99,6 +101,7 @@ func (s *Service) reconcileExpiry(ctx context.Context, account, id string) (time
 	}
 	if len(have.backups) == 0 {
 		return 0, s.cfg.Tables.Update(ctx, account, func(tx table.Tx) error {
+			// Keep the row if a new copy has rewritten it since the inventory was read.
 			if _, current, err := expiries.Read(tx.View, account, id); err != nil || current != revision {
 				return err
 			}
@@ -115,5 +118,6 @@ func (s *Service) reconcileExpiry(ctx context.Context, account, id string) (time
 			failed.record(b.parts[0].id, a.remove(ctx, b.parts))
 		}
 	}
+	// Only server faults and quota errors fail the reconciliation.
 	return maxInterval, failed.operator
 }

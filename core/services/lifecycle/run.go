@@ -158,6 +158,7 @@ func (r *pass) beginRuns() {
 			r.status.Runs++
 			p.Run, p.Began, p.Waiting = r.status.Runs, r.now, nil
 			for _, id := range slices.Sorted(maps.Keys(r.targets)) {
+				// A default policy skips targets that something else has backed up within its interval.
 				recent := r.now.Sub(r.latest[id]) < time.Duration(s.Timing.Hours)*time.Hour
 				if r.targets[id].selected && !(r.policy.Default && recent) {
 					p.Waiting = append(p.Waiting, id)
@@ -182,6 +183,7 @@ func (r *pass) continueRun(ctx context.Context, s *Schedule) {
 		t := r.targets[id]
 		return t == nil || !t.selected || slices.ContainsFunc(attempts[id], (*backup).complete)
 	})
+	// It is too late if no scheduled time falls within the last rebootWindow.
 	tooLate := r.policy.Reboot && s.Timing.next(p.Anchor, r.now.Add(-rebootWindow)).After(r.now)
 	for _, id := range p.Waiting {
 		switch made := attempts[id]; {

@@ -54,6 +54,7 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 			Account: func(_ context.Context, key string) (string, error) { return key[:records.AccountIDLength], nil },
 			Reconcile: func(ctx context.Context, key string) (controller.Result, error) {
 				account, id := key[:records.AccountIDLength], key[records.AccountIDLength:]
+				// Compromise recovery can suspend this work. It names the work by the prefix and the policy ID.
 				if controller.Suspended(ctx, account, work+id) {
 					return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
 				}

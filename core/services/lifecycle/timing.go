@@ -64,6 +64,7 @@ func (t Timing) begin(now time.Time) *progress {
 func (t Timing) next(anchor, after time.Time) time.Time {
 	if t.Hours > 0 {
 		step := time.Duration(t.Hours) * time.Hour
+		// The double modulo keeps the remainder non-negative if the anchor is in the future.
 		return after.Add(step - (after.Sub(anchor)%step+step)%step)
 	}
 	schedule, onDay := parseCron(t.Cron)
@@ -88,6 +89,7 @@ var (
 // implements L and #, which the standard lacks.
 func parseCron(text string) (_ cron.Schedule, onDay func(time.Time) bool) {
 	fields := cronFields.FindStringSubmatch(text)
+	// Exactly one of the day of the month (3) and the day of the week (5) must be "?".
 	if fields == nil || (fields[3] == "?") == (fields[5] == "?") {
 		return nil, nil
 	}

@@ -55,6 +55,7 @@ func (g *Group) SetRetention(tx table.Tx, days *int) error {
 // horizon returns the time before which the events of a group have certainly expired.
 func (s *Service) horizon(g *Group) int64 {
 	clock := kv.TimeOf(s.Tables.KV)
+	// Nothing expires without a retention, or while clock skew is suspected.
 	if g.Retention == 0 || clock.Untrusted != nil {
 		return 0
 	}
@@ -119,6 +120,7 @@ func (s *Service) job(
 		Sources: []controller.Source[string]{controller.Rows(s.Tables.KV, prefix)},
 		Account: func(_ context.Context, key string) (string, error) { return key[:accountLength], nil },
 		Reconcile: func(ctx context.Context, key string) (result controller.Result, err error) {
+			// Deletion frees space, so it may use the reserved disk space.
 			ctx = kv.WithReserve(ctx, kv.ReserveAll)
 			err = s.Tables.Update(ctx, key[:accountLength], func(tx table.Tx) error {
 				result.AgainAfter, err = step(ctx, tx, key[accountLength:])
@@ -137,6 +139,7 @@ func (s *Service) expire(ctx context.Context, tx table.Tx, name string) (time.Du
 	if controller.Suspended(ctx, tx.Account, retentionWork+name) {
 		return controller.SuspendedPoll, nil
 	}
+	// Continue at once if more remains. A delay of 0 would mean no further run.
 	if done, err := s.Events.Expire(ctx, g.GroupID, s.horizon(g)); !done {
 		return time.Millisecond, err
 	}

@@ -28,6 +28,7 @@ func (s *Service) useKey(ctx context.Context, g *Group, name, action string, bud
 		q.WildcardIncludesServices = true
 		err = cmp.Or(s.IAM.Authorize(ctx, q), key.CheckSealsDataKeys(), s.KMS.CheckUse(key, use))
 	}
+	// Accept only the account's own customer managed key, named by ARN. All other refusals get the same error.
 	if errs.OfServer(err) || err == nil && key.Account == g.Account && key.ARN == name && !key.Managed {
 		return err
 	}

@@ -45,6 +45,7 @@ func (s *Service) Put(
 	if size := sizeOf(events); size > maxBatch {
 		return r, Invalid("Upload too large: %d bytes exceeds limit of %d", size, maxBatch)
 	}
+	// before returns the number of events earlier than at.
 	before := func(at int64) int {
 		n, _ := slices.BinarySearchFunc(events, logstore.Event{Position: logstore.Position{Time: at}}, byTime)
 		return n
@@ -52,6 +53,7 @@ func (s *Service) Put(
 	now := time.Now().UnixMilli()
 	r = Receipt{TooOld: before(now - maxAge), Expired: before(s.horizon(g)), TooNew: before(now + maxAhead)}
 	if max(r.TooOld, r.Expired) >= r.TooNew {
+		// All events are rejected, but a missing stream must still be reported.
 		_, err := s.Events.Stream(ctx, g.GroupID, stream)
 		return r, err
 	}

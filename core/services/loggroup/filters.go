@@ -104,6 +104,7 @@ func (g *Group) PutFilter(tx table.Tx, f *Filter) error {
 	case len(f.Dimensions) > maxDimensions, len(f.Dimensions) > 0 && f.Default != nil:
 		return Invalid("Invalid metric transformation: it may have up to three dimensions, or else a default value.")
 	}
+	// Dimension values come from events, so validate the names with placeholders.
 	if _, ok := m.series([...]string{"a", "b", "c"}); !ok || !metric.InRange(opt.Value(f.Default)) {
 		return Invalid("Invalid metric transformation: a custom metric cannot have these names or this value.")
 	}
@@ -155,6 +156,7 @@ func (all points) add(m *matcher, at int64, message *pattern.Message) {
 			p.values[i] = field(message)
 		}
 	}
+	// Drop missing or out-of-range values, and new datapoints beyond maxPoints.
 	if sum, known := all[p]; ok && metric.InRange(x) && metric.InRange(sum.Sum+x) && (known || len(all) < maxPoints) {
 		sum.Add(x, 1)
 		all[p] = sum

@@ -68,6 +68,7 @@ func (s *Service) putFlows(
 			err = s.CreateStream(ctx, g, stream)
 		}
 	}
+	// A concurrent delivery may have created the stream.
 	if err != nil && !errors.Is(err, logstore.ErrStreamExists) {
 		return err
 	}

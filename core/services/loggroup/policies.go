@@ -46,6 +46,7 @@ func Policies(tx table.Tx, group string) ([]Policy, error) {
 
 // GroupPolicies iterates over the per-group policies, starting after the given group name.
 func GroupPolicies(tx table.Tx, after string) iter.Seq2[table.Row[[]Policy], error] {
+	// The zero byte also skips the account-wide row, whose name is empty.
 	return policies.List(tx.View, tx.Account, table.Range{From: after + "\x00"})
 }
 
@@ -62,6 +63,7 @@ func (s *Service) Permission(
 	if strings.HasSuffix(action, "ResourcePolicy") { // no policy prevents its own repair
 		return q, nil
 	}
+	// Merge the account-wide policies and the group's policy into one document.
 	for _, scope := range slices.Compact([]string{"", g.Name}) {
 		list, err := Policies(tx, scope)
 		if err != nil {
@@ -91,6 +93,7 @@ func (p *Policy) replaced(tx table.Tx, expected string) (old Policy, others []Po
 		return old, nil, Invalid("Either policyName or resourceArn is required.")
 	}
 	others, err = Policies(tx, p.Group)
+	// A group has at most one policy, so its name is ignored.
 	if i := slices.IndexFunc(others, func(o Policy) bool { return p.Group != "" || o.Name == p.Name }); i >= 0 {
 		old = others[i]
 		others = slices.Delete(others, i, i+1)
@@ -131,6 +134,7 @@ func (p *Policy) Delete(tx table.Tx, expected string) error {
 	switch old, others, err := p.replaced(tx, expected); {
 	case err != nil:
 		return err
+	// Stored revisions start at 1.
 	case old.Revision == 0:
 		return errs.New(errs.NotFound, notFound, "Policy with name [%s] does not exist.", errs.Clip(p.Name))
 	case len(others) > 0:

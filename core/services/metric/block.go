@@ -77,6 +77,7 @@ func (b *blockBuilder) encode() []byte {
 // searchBlock calls found with a block's data for one metric of a source.
 func searchBlock(data []byte, source hash, name string, found func(unit string, d Distribution)) error {
 	r, units := decoder{rest: data}, map[uint64]string{}
+	// Read the columns. The argument of uint is the largest valid value.
 	for n := range r.uint(uint64(len(data))) {
 		if have, unit := r.bytes(), r.bytes(); string(have) == name {
 			units[n] = string(unit)
@@ -105,6 +106,7 @@ func searchBlock(data []byte, source hash, name string, found func(unit string, 
 func (s *Store) Accept(ctx context.Context, node string, r *Report) error {
 	byShard := map[kv.Shard]map[string]Listing{}
 	for _, l := range r.Listings {
+		// Nodes may list only built-in (AWS/) metrics.
 		if !Reserved(l.Namespace) {
 			continue
 		}
@@ -140,6 +142,7 @@ func planListings(v kv.View, b *kv.Batch, listings map[string]Listing) error {
 	for key, l := range listings {
 		row, err := get(v, []byte(key))
 		var old Listing
+		// Revision 0 means that the row does not exist.
 		if row.Revision != 0 {
 			old, err = decodeListing(row.Data)
 		}

@@ -33,6 +33,7 @@ func (s *Store) removeAccount(ctx context.Context, account string) (done bool, _
 	for _, f := range []family{secondRows, minuteRows} {
 		err := s.sweepRange(ctx, shard, below([]byte(f)), func(it kv.Iterator, b *kv.Batch) error {
 			key := it.Key()
+			// Byte counters have the account in their keys. Data rows have only the hash of their series.
 			if owner := accountOfSpan(key); owner == account || owner == "" && series[hash(key[spanLength:])] {
 				b.Delete(bytes.Clone(key))
 			}

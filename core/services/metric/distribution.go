@@ -40,8 +40,10 @@ func (d *Distribution) Merge(o Distribution) {
 		return
 	case d.Count == 0:
 		d.Bins, d.Rounded = slices.Clone(o.Bins), o.Rounded
+	// One side is a statistic set without individual values, so percentiles are lost.
 	case !d.hasValues() || !o.hasValues():
 		d.Bins, d.Rounded = nil, 0
+	// The samples are not all equal, so bins are needed. A side without bins has a single value.
 	case min(d.Min, o.Min) < max(d.Max, o.Max):
 		if len(d.Bins) == 0 {
 			d.insert(Bin{d.Min, d.Count})
@@ -178,6 +180,7 @@ func (d *Distribution) appendTo(data []byte) []byte {
 }
 
 func (r *decoder) distribution() Distribution {
+	// The argument of uint is the largest valid value.
 	if r.uint(formFull) == formOne {
 		return One("", "", r.float()).Data
 	}

@@ -100,6 +100,7 @@ func (p *parser) peek() string {
 	n := 0
 	for ; n < len(p.rest); n++ {
 		c := p.rest[n]
+		// The sign in a number such as 1e-5 does not end the token.
 		inExponent := n > 0 && p.rest[0] <= '9' && (c == '-' || c == '+') && p.rest[n-1]|0x20 == 'e'
 		if endsName(rune(c)) && c != '.' && !inExponent {
 			break
@@ -152,6 +153,7 @@ func (p *parser) binary(least int) operand {
 	left := p.primary()
 	for op := p.peek(); precedence(op) >= least; op = p.peek() {
 		p.accept(op)
+		// The min makes ^ right-associative. All other operators are left-associative.
 		left = p.combine(op, left, p.binary(min(precedence(op)+1, precedence("^"))))
 	}
 	p.depth--
@@ -198,6 +200,7 @@ func (p *parser) primary() operand {
 			return result
 		}
 	}
+	// The test of the first byte rejects "inf" and "nan", which ParseFloat accepts.
 	if x, err := strconv.ParseFloat(token, 64); err == nil && token[0] <= '9' {
 		return scalarOf(x)
 	}
@@ -238,6 +241,7 @@ func (p *parser) combine(op string, a, b operand) operand {
 			member = &b
 		}
 		for _, s := range member.series {
+			// Substitute each series in turn for the array operand.
 			*member = singleOf(s)
 			for _, result := range p.combine(op, a, b).series {
 				result.Label, result.stat = s.Label, s.stat
@@ -278,6 +282,7 @@ func calculate(op string, x, y float64) float64 {
 	case "!=":
 		holds = x != y
 	default:
+		// The operators ==, <= and >= are those with two characters.
 		holds = x < y && op[0] == '<' || x > y && op[0] == '>' || x == y && len(op) == 2
 	}
 	if holds {

@@ -61,6 +61,7 @@ func (p *parser) call(function string) operand {
 	case "IF":
 		return evalIf(args)
 	case "METRICS":
+		// The appended operand supplies "" if there is no argument.
 		return p.metrics(append(args, operand{})[0].text)
 	case "METRIC_COUNT":
 		return scalarOf(float64(len(args[0].series)))
@@ -103,6 +104,7 @@ func partOfTime(function string, t time.Time) int {
 // pick evaluates the functions that select among the elements of an array. It may modify the slice all.
 func (p *parser) pick(function string, all []Series, args []operand) operand {
 	index := func(arg int) int { // a missing argument means the end
+		// The negated comparison also catches NaN.
 		if arg >= len(args) || !(args[arg].number < float64(len(all))) {
 			return len(all)
 		}
@@ -113,6 +115,7 @@ func (p *parser) pick(function string, all []Series, args []operand) operand {
 		slices.Reverse(all)
 		fallthrough
 	case "FIRST":
+		// An empty array gives an empty series.
 		return singleOf(append(all, Series{})[0])
 	case "REMOVE_EMPTY":
 		all = slices.DeleteFunc(all, func(s Series) bool { return len(s.Values) == 0 })
@@ -124,6 +127,7 @@ func (p *parser) pick(function string, all []Series, args []operand) operand {
 			return p.fail("SORT needs one of AVG, MIN, MAX and SUM, and then ASC or DESC")
 		}
 		for i, s := range all {
+			// Empty series sort last in either direction.
 			all[i].rank = math.Inf(1)
 			if len(s.Values) > 0 {
 				all[i].rank = sign * aggregate(by, singleOf(s)).number
@@ -146,6 +150,7 @@ func eachSeries(o operand, compute func(in, out *Series)) operand {
 }
 
 func transform(function string, in, out *Series) {
+	// set drops NaN, so the differences and RATE have no value at the first time.
 	sum, previous, previousTime := 0.0, math.NaN(), math.NaN()
 	for _, t := range in.Times() {
 		x := in.Values[t]
@@ -202,6 +207,7 @@ func reduce(function string, values []float64) float64 {
 		return n
 	case function == "SUM":
 		return sum
+	// Without values, this gives NaN, which stands for no result.
 	case function == "AVG" || n == 0:
 		return sum / n
 	case function == "MIN":
@@ -209,6 +215,7 @@ func reduce(function string, values []float64) float64 {
 	case function == "MAX":
 		return slices.Max(values)
 	}
+	// STDDEV.
 	for _, x := range values {
 		squares += (x - sum/n) * (x - sum/n)
 	}
@@ -236,6 +243,7 @@ func (p *parser) fill(o, filler operand) operand {
 				}
 			case next > 0 && filler.text == "REPEAT":
 				out.set(t, in.Values[times[next-1]])
+			// LINEAR.
 			case next > 0 && next < len(times):
 				from, to := times[next-1], times[next]
 				out.set(t, in.Values[from]+(in.Values[to]-in.Values[from])*float64(t-from)/float64(to-from))

@@ -36,6 +36,7 @@ func defaultLabels(all []*Stat, named bool) func(*Stat) string {
 	return func(q *Stat) string {
 		var words []string
 		for _, part := range parts(q) {
+			// Omit the parts that all metrics share.
 			if counts[part] < len(all) || named && part.Name == name {
 				words = append(words, part.Value)
 			}

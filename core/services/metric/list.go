@@ -105,6 +105,7 @@ func listPage(it kv.Iterator, f *Filter, from position, steps *int) (page []Metr
 		var source Source
 		var prefix []byte
 		var names []string
+		// Gather the adjacent index rows (listings) of one source. The nil prefix admits the first, which then sets it.
 		for ; ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {
 			*steps += 1 + len(it.Value())/128
 			l, err := decodeListing(it.Value())

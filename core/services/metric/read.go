@@ -24,6 +24,7 @@ type Stat struct {
 
 // Check returns an error of kind errs.Invalid if a field is not valid.
 func (q *Stat) Check() error {
+	// Test the name by computing the statistic of a dummy sample.
 	if _, ok := (&Distribution{Count: 1}).Statistic(q.Statistic); !ok && !IsExtended(q.Statistic) {
 		return invalid(InvalidValue, "The statistic %s is not supported. This server has SampleCount, Sum, Average, "+
 			"Minimum, Maximum, p0 to p100, and trimmed statistics such as tm99.", errs.Clip(q.Statistic))
@@ -123,6 +124,7 @@ func (s *reader) readSeconds(ctx context.Context, source *Source, q *Stat, start
 		return err
 	}
 	hasSeconds := map[int64]bool{}
+	// Read past the end, to learn whether the last minute has any high-resolution data.
 	err = s.readCustom(ctx, secondRows, source, q.Name, start, end+60, func(at int64, unit string, d Distribution) {
 		hasSeconds[at-at%60] = true
 		if at < end {
@@ -176,6 +178,7 @@ func (s *reader) scan(
 	row func(at int64, suffix, data []byte) error,
 ) (err error) {
 	start, end = max(start, f.oldest()), min(end, time.Now().Add(maxAhead).Unix()+1)
+	// Keys are partitioned by span (a day or an hour), so each span needs its own scan.
 	for ; start < end && err == nil; start += f.span() - start%f.span() {
 		prefix := slices.Clip(f.prefix(stream, start))
 		err = s.view(ctx, s.shardOf(owner), func(v kv.View) (err error) {

@@ -105,9 +105,11 @@ func (r *Recorder) Record(source Source, at time.Time, values ...Value) {
 	for i := range values {
 		id.names = id.names*31 + uint32(xxhash.Sum64String(values[i].Name))
 	}
+	// A block holds one minute of one lane, which is a hash partition of the sources.
 	slot := blockSlot{at.Truncate(time.Minute).Unix(), id.source.lane()}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	// listed suppresses repeated index entries. Clear it daily, so that the entries of active sources are renewed.
 	if slot.minute >= r.until {
 		r.until, r.listed = time.Now().Add(-r.phase).Truncate(day).Add(day+r.phase).Unix(), map[sourceNames]struct{}{}
 	}

@@ -46,19 +46,24 @@ func (f family) oldestAt(now time.Time) int64 {
 	return now.Add(-Retention).Unix()
 }
 
-// prefix returns the key prefix of a series or lane for the span that contains the given time.
+// prefix returns the key prefix of a stream's rows for the span that contains at. A stream is the hash of a custom
+// series, or the result of laneOf.
 func (f family) prefix(stream []byte, at int64) []byte {
 	return append(keys.AppendUint32([]byte(f), uint32(at/f.span())), stream...)
 }
 
+// key returns the key of a data row: <family> <span> <stream> <time> <suffix>.
 func (f family) key(stream []byte, at int64, suffix string) []byte {
 	return append(keys.AppendUint64(f.prefix(stream, at), uint64(at)), suffix...)
 }
 
+// laneOf identifies a lane: one hash partition of a node's built-in metrics.
 func laneOf(node string, lane uint8) []byte { return append(keys.AppendString(nil, node), lane) }
 
+// counterKey returns the key that counts an account's custom series.
 func counterKey(account string) []byte { return []byte(counterPrefix + account) }
 
+// bytesKey returns the key that counts an account's custom metric bytes over all spans.
 func bytesKey(account string) []byte { return []byte(counterPrefix + account + "b") }
 
 // spanLength is the length of the key prefix that holds the family and the span number.
@@ -67,6 +72,7 @@ const spanLength = len(minuteRows) + 4
 // accountOfSpan returns the account in the key of a per-span byte counter. It returns "" for a data row, whose key is
 // longer.
 func accountOfSpan(key []byte) string {
+	// A counter's key is <family> <span> <account>, and an account ID is as long as a hash.
 	if len(key) > spanLength+len(hash{}) {
 		return ""
 	}
@@ -107,6 +113,7 @@ func listedUntil(data []byte) int64 {
 
 func decodeListing(data []byte) (l Listing, err error) {
 	r := decoder{rest: data}
+	// Skip the leading copy of Until.
 	r.uint(math.MaxInt64)
 	err = json.Unmarshal(r.rest, &l)
 	return l, err

@@ -11,6 +11,7 @@ import (
 
 // search implements SEARCH. Its arguments are a search expression, a statistic, and optionally a period.
 func (p *parser) search(args []operand) operand {
+	// The placeholder names let Check validate the statistic and the period before any metric is found.
 	stat := Stat{Namespace: "any", Name: "any", Statistic: args[1].text, Period: cmp.Or(p.query.Period, 300)}
 	if len(args) == 3 {
 		stat.Period = int(min(args[2].number, math.MaxInt32))
@@ -26,6 +27,7 @@ func (p *parser) search(args []operand) operand {
 	var found []*Stat
 	for token, more := "", p.check(stat.Check()); more; more = token != "" && p.err == nil {
 		page, next, err := p.listMetrics(s.filter, token)
+		// listMetrics has already charged its work; this only checks the limit.
 		token, err = next, cmp.Or(err, p.spend(0))
 		for i := 0; p.check(err) && i < len(page); i++ {
 			if m := &page[i]; matches(m) {
@@ -116,6 +118,7 @@ func (s *searchParser) alternatives(property string, depth int) predicate {
 		if s.accept("OR") {
 			right := s.alternatives(property, depth)
 			if depth == 0 {
+				// After a top-level OR, other metric names can match too.
 				s.filter.Name = ""
 			}
 			return func(m *Metric) bool { return left(m) || right(m) }
@@ -159,6 +162,7 @@ func (s *searchParser) term(property string, depth int) predicate {
 		return strings.Contains(words(value, true), wanted) || strings.Contains(words(value, false), wanted)
 	}
 	return func(m *Metric) bool {
+		// Dimension names match only terms that name no property.
 		return has("Namespace", m.Namespace) || has("MetricName", m.Name) ||
 			slices.ContainsFunc(m.Dimensions, func(d Dimension) bool { return has("", d.Name) || has(d.Name, d.Value) })
 	}

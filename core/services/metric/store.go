@@ -45,6 +45,7 @@ func NewStore(cfg Config) *Store {
 
 // shardOf returns the shard of an account or a node.
 func (s *Store) shardOf(id string) kv.Shard {
+	// Shard 0 is the control shard.
 	return kv.Shard(1 + crc32.ChecksumIEEE([]byte(id))%uint32(s.cfg.Shards-1))
 }
 
@@ -133,6 +134,7 @@ func (s *Store) Put(ctx context.Context, account, namespace string, data []Datum
 		}
 		source, at := Source{account, namespace, sorted(d.Dimensions)}, d.Time.Unix()
 		key, series := string(source.listingKey(d.Name+"\x00"+d.Unit)), source.hash(d.Name)
+		// Round up to a day, so that the series' index entry is rewritten at most daily.
 		until := max(listings[key].Until, d.Time.Truncate(day).Add(day).Unix())
 		listings[key] = Listing{source, []string{d.Name}, until}
 		add := func(f family, at int64) {
@@ -162,6 +164,7 @@ func (s *Store) planSeries(v kv.View, b *kv.Batch, account string, listings map[
 		if err != nil {
 			return err
 		}
+		// Revision 0 means that the row does not exist.
 		if old.Revision == 0 {
 			added++
 		}
@@ -212,6 +215,7 @@ func (s *Store) planPoints(v kv.View, b *kv.Batch, account string, points map[st
 		}
 	}
 	var total int64
+	// Count bytes per time bucket (span) too, so that they can be refunded when it expires.
 	for span, grown := range bySpan {
 		b.Add([]byte(span+account), grown)
 		total += grown

@@ -63,6 +63,7 @@ func planExpiry(it kv.Iterator, b *kv.Batch, now time.Time) error {
 	b.IfRevision(key, it.Revision())
 	b.Delete(key)
 	l, err := decodeListing(it.Value())
+	// Only custom series count toward the series quota.
 	if !Reserved(l.Namespace) {
 		b.Add(counterKey(l.Account), -1)
 	}

@@ -27,6 +27,7 @@ func parseTrimmed(name string) (t trimmed, ok bool) {
 	if len(name) < 3 || len(name) > 64 || !slices.Contains([]string{"TM", "WM", "TC", "TS", "PR"}, name[:2]) {
 		return t, false
 	}
+	// The short form TM99 means TM(:99%).
 	bounds := ":" + name[2:] + "%"
 	if name[2] == '(' && strings.HasSuffix(name, ")") {
 		bounds = name[3 : len(name)-1]
@@ -53,6 +54,7 @@ func parseTrimmed(name string) (t trimmed, ok bool) {
 // mean of no samples.
 func (t trimmed) of(d *Distribution) (_ float64, ok bool) {
 	bins := d.Bins
+	// A distribution whose samples are all equal has no bins.
 	if len(bins) == 0 {
 		bins = []Bin{{d.Min, d.Count}}
 	}

@@ -98,6 +98,7 @@ func (p *Parameter) Number(selector string) (int64, error) {
 	} else if err != nil {
 		n = p.Labels[selector]
 	}
+	// An unknown label gives 0, which is below every version.
 	if n < p.Oldest || n > p.Latest.Number {
 		return 0, errs.New(errs.NotFound, VersionNotFound, "Systems Manager could not find version %s of %s. Verify "+
 			"the version and try again.", errs.Clip(selector), p.Name)
@@ -160,6 +161,7 @@ func (p *Parameter) LabelsOf(number int64) []string {
 
 // Label moves labels to a version, and returns those that are not valid.
 func (p *Parameter) Label(tx table.Tx, number int64, labels []string) (invalid []string, _ error) {
+	// Unlike maps.Clone, this never returns a nil map.
 	invalid, p.Labels = []string{}, maps.Collect(maps.All(p.Labels))
 	for _, label := range labels {
 		// A label such as -1 would be read as a number.

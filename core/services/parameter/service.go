@@ -68,6 +68,7 @@ func (s *Service) Put(
 		return nil, err
 	}
 	if p == nil {
+		// Preset tags come from a calling service, such as CloudFormation.
 		p = &Parameter{Name: c.Name, Oldest: 1, Tags: preset.Of(ctx).Tags}
 	}
 	if p.Tags, err = tagRules.Add(p.Tags, c.Tags); err != nil {
@@ -95,6 +96,7 @@ func (s *Service) Put(
 			return nil, err
 		}
 	}
+	// Copy before sealing, so that the parameter's own row holds no value.
 	p.Latest = *v
 	name := versionName(p.Name, v.Number)
 	v.Sealed = s.IAM.Sealer().Seal(string(versions.Key(tx.Account, name)), iam.NewSecret(c.Value))

@@ -37,6 +37,7 @@ func (s *Service) Run(ctx context.Context) {
 		RateLimited: true,
 		Sources:     []controller.Source[string]{controller.Rows(s.Tables.KV, moves.Prefix)},
 	})
+	// Register the per-minute survey now, and unregister it on return.
 	defer s.Recorder.Collect(func(ctx context.Context, minute time.Time) {
 		s.Metrics.RecordRound("queue-metrics", s.survey(ctx, minute, sweeper.Add))
 	})()
@@ -50,6 +51,7 @@ func (s *Service) sweep(ctx context.Context, key string) (result controller.Resu
 		return result, err
 	}
 	out, err := s.Spools.Do(ctx, &spool.Request{Spec: s.spec(q), Sweep: true})
+	// The queue was purged or deleted meanwhile.
 	if errors.Is(err, spool.ErrDropped) {
 		return result, nil
 	}

@@ -99,7 +99,7 @@ func (c Cipher) Key(ctx context.Context, who iam.Principal, action, resource, na
 	return key.ARN, err
 }
 
-// keyID returns the ID in the ARN of a key.
+// keyID returns the ID in the ARN of a key, or the system key's ID for "".
 func keyID(key string) string { return cmp.Or(key[strings.LastIndexByte(key, '/')+1:], kms.ManagedKey) }
 
 func cipherOf(k kms.DataKey) cipher.AEAD {

@@ -73,6 +73,7 @@ func (s *Service) StartMove(ctx context.Context, tx table.Tx, who iam.Principal,
 		return "", Invalid("There is already a task running. Only one active task is allowed for a source queue arn " +
 			"at a given time.")
 	}
+	// A sweep also returns the queue's depth.
 	out, err := s.Spools.Do(ctx, &spool.Request{Spec: s.spec(q), Sweep: true})
 	if err != nil {
 		return "", err
@@ -147,6 +148,7 @@ func (s *Service) move(ctx context.Context, key string) (result controller.Resul
 	if err != nil || len(all) == 0 || all[0].Status != Running {
 		return result, err
 	}
+	// Compromise recovery can suspend the task.
 	if controller.Suspended(ctx, q.Account, all[0].workName(q.Name)) {
 		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
 	}
@@ -168,6 +170,7 @@ func (s *Service) move(ctx context.Context, key string) (result controller.Resul
 		})
 		return err
 	})
+	// Sleep for the rest of the second, to keep the task's rate.
 	return result, controller.Idle(ctx, func() error {
 		controller.Sleep(ctx, time.Second-time.Since(began))
 		return err
@@ -186,6 +189,8 @@ func (s *Service) moveSome(ctx context.Context, q *Queue, m *Move) (moved int, d
 	if err != nil {
 		return 0, false, err
 	}
+	// routes maps a message's source queue to its destination. A move stops at the first unknown source, and reports it
+	// as Unrouted.
 	routes := map[string]spool.Spec{}
 	for most := min(opt.Or(m.Rate, 2000), int(m.ToMove-m.Moved)); moved < most; {
 		out, err := s.Spools.Do(ctx, &spool.Request{Spec: s.spec(q), Move: &spool.Move{Max: most - moved, To: routes}})
@@ -199,6 +204,7 @@ func (s *Service) moveSome(ctx context.Context, q *Queue, m *Move) (moved int, d
 		case out.Unrouted == nil:
 		case m.Destination == "" && *out.Unrouted == "":
 			return moved, false, errs.New(errs.Invalid, "CouldNotDetermineMessageSource", "")
+		// The route was known, so its destination has just been purged or deleted.
 		case routes[*out.Unrouted].ID != "":
 			return moved, false, spool.ErrDropped
 		default:

@@ -147,6 +147,7 @@ func (s *Service) Get(ctx context.Context, r Ref) (*Queue, error) {
 
 // Find returns the queue with an ARN, or [ErrNotFound].
 func (s *Service) Find(ctx context.Context, text string) (*Queue, error) {
+	// An invalid ARN gives the zero Ref, which matches no queue.
 	r, _ := s.ParseARN(text)
 	q, err := s.Get(ctx, r)
 	if q == nil && err == nil {
@@ -203,6 +204,7 @@ func (s *Service) Create(
 		return err
 	}
 	if old == nil {
+		// Tag also stores the queue.
 		return q.Tag(tx, set, nil)
 	}
 	for _, name := range slices.Sorted(maps.Keys(attributes)) {

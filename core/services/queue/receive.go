@@ -58,6 +58,7 @@ func (s *Service) Receive(ctx context.Context, who iam.Principal, q *Queue, r Re
 			if parked {
 				parked = false
 				if !r.Caller.Unpark(ctx) {
+					// A nil response ends the poll without messages.
 					return nil, nil
 				}
 				if q, err = s.Find(ctx, name); err != nil {
@@ -184,6 +185,7 @@ func (s *Service) Change(ctx context.Context, q *Queue, changes ...Change) (refu
 		switch c, outcome := changes[i], out.Outcomes[n]; {
 		case outcome == spool.Outdated:
 			refusals[i] = InvalidParameter("ReceiptHandle", c.Handle, "The receipt handle has expired.")
+		// Deleting a message that is already gone succeeds.
 		case c.Visibility == nil:
 			s.count(q, "NumberOfMessagesDeleted", 1)
 		case outcome == spool.Missing:

@@ -37,6 +37,7 @@ func (m *Outgoing) Identify(fifo, perGroup bool) spool.Outgoing {
 	}
 	m.System["MessageDeduplicationId"] = o.Key
 	if perGroup {
+		// Neither ID can contain a space, so the key is unambiguous.
 		o.Key += " " + o.Group
 	}
 	return o

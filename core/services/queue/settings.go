@@ -90,6 +90,7 @@ func invalidAttribute(name, reason string) error {
 
 // apply validates the given attributes and sets them on q.
 func (s *Service) apply(ctx context.Context, tx table.Tx, q *Queue, given map[string]string) error {
+	// Unlike maps.Clone, this never returns a nil map.
 	q.Settings, q.Modified = maps.Collect(maps.All(q.Settings)), time.Now().Unix()
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		value, err := q.normalize(name, given[name])
@@ -99,6 +100,7 @@ func (s *Service) apply(ctx context.Context, tx table.Tx, q *Queue, given map[st
 			if q.Policy, err = NewPolicy(ctx, s.IAM, value); errors.Is(err, policy.ErrMalformed) {
 				err = invalidAttribute(name, " Reason: "+errs.Clip(err.Error()))
 			}
+			// The policy is stored in q.Policy, not in Settings.
 			value = ""
 		case name == redrivePolicy && value != "":
 			value, err = s.checkRedrive(tx, q, value)
@@ -135,12 +137,14 @@ func (q *Queue) normalize(name, value string) (string, error) {
 		return "", invalidName("You can specify the %s only when FifoQueue is set to true.", name)
 	case !known, d.fifo && !q.FIFO():
 		return "", invalidName("Unknown Attribute %s.", errs.Clip(name))
+	// Index 0 is "true", the only value that a FIFO queue accepts.
 	case name == fifoQueue && i != 0:
 		return "", invalidAttribute(name, " Reason: Modifying queue type is not supported.")
 	case i >= 0:
 		return d.values[i], nil
 	case d.most > 0 && notNumber == nil && n >= d.least && n <= d.most:
 		return strconv.Itoa(n), nil
+	// Only numbers and enumerations have defaults, and their valid values were accepted above.
 	case d.byDefault != "", name != "Policy" && len(value) > 2048:
 		return "", invalidAttribute(name, "")
 	}
@@ -152,6 +156,7 @@ func (s *Service) Attributes(ctx context.Context, q *Queue, names []string) (map
 	const count = "ApproximateNumberOfMessages"
 	var depth spool.Depth
 	if slices.ContainsFunc(names, func(name string) bool { return name == "All" || strings.HasPrefix(name, count) }) {
+		// A sweep also returns the queue's depth.
 		out, err := s.Spools.Do(ctx, &spool.Request{Spec: s.spec(q), Sweep: true})
 		if err != nil {
 			return nil, err

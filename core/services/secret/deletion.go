@@ -21,6 +21,7 @@ func (svc *Service) Schedule(tx table.Tx, s *Secret, days int64) (time.Time, err
 	if end, err := deletions.Load(tx, s.Name); end != nil || err != nil {
 		return opt.Value(end), err
 	}
+	// Count from the upper bound on the current time, so that a slow clock cannot shorten the window.
 	end := kv.TimeOf(svc.Tables.KV).Latest.UTC().AddDate(0, 0, int(days))
 	if err := deletions.Put(tx, s.Name, &end); err != nil {
 		return end, err
@@ -64,6 +65,7 @@ func (svc *Service) Sweep(ctx context.Context, at time.Time, closed func(string)
 }
 
 func (svc *Service) deleteDue(ctx context.Context, account string, at time.Time) (err error) {
+	// Each transaction deletes one secret.
 	for after, more := "", true; more && err == nil; {
 		rest := table.Range{After: after}
 		err = svc.Tables.Update(ctx, account, func(tx table.Tx) error {

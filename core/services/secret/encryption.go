@@ -75,6 +75,7 @@ func (svc *Service) encrypt(
 		return keyError(encryptionFailure, err)
 	}
 	v.Key = key.ARN
+	// An empty Key stands for the default key.
 	if s.KeyID == "" {
 		v.Key = ""
 	}
@@ -110,6 +111,7 @@ func (svc *Service) SetKey(ctx context.Context, tx table.Tx, who iam.Principal, 
 		return nil
 	}
 	for _, action := range []string{"kms:GenerateDataKey", "kms:Decrypt"} {
+		// This placeholder is the version ID in the encryption context of the permission check.
 		if _, _, err := svc.useKey(ctx, who, s, id, "RequestToValidateKeyAccess", action); err != nil {
 			return keyError(encryptionFailure, err)
 		}

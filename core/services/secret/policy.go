@@ -36,6 +36,7 @@ func (svc *Service) CheckPolicy(ctx context.Context, text string) (named map[str
 	}
 	for _, st := range doc.Statements {
 		for _, name := range st.Principal.AWS {
+			// Reject users and roles that do not exist. Federated users have no IAM record to look up.
 			if named[name] == "" && strings.Contains(name, "/") && !strings.Contains(name, ":federated-user/") {
 				return nil, false, Refuse(MalformedPolicy, "This resource policy contains an unsupported principal.")
 			}

@@ -134,6 +134,7 @@ func (svc *Service) Find(tx table.Tx, name string) (*Secret, error) {
 		if name[end] == '-' { // policies may name the whole ARN of a secret that is gone
 			suffix = ""
 		}
+		// First treat the last characters as the random suffix. Failing that, they are part of the name.
 		s, err := secrets.Load(tx, name[:end])
 		if err != nil || s != nil && s.Name+s.Suffix == name {
 			return s, err

@@ -158,6 +158,7 @@ func (svc *Service) Put(ctx context.Context, tx table.Tx, who iam.Principal, s *
 	}
 	if s.Versions = append(s.Versions, v); len(s.Versions) > maxVersions {
 		staged := s.StagesByVersion()
+		// Drop the oldest unlabeled version. There is one, since maxStages is less than maxVersions.
 		i := slices.IndexFunc(s.Versions, func(v Version) bool { return staged[v.ID] == nil })
 		tx.Batch.Delete(values.Key(s.Account, s.valueName(s.Versions[i].ID)))
 		s.Versions = slices.Delete(s.Versions, i, i+1)

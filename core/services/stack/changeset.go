@@ -57,6 +57,7 @@ func (cs *ChangeSet) ExecutionStatus(st *Stack) string {
 	switch executed := st.Operation.ChangeSet == cs.ARN; {
 	case cs.Failure != "":
 		return "UNAVAILABLE"
+	// Phase increases with each status change, so the stack is as it was when the changes were computed.
 	case cs.Phase == st.Phase:
 		return "AVAILABLE"
 	case !executed:
@@ -107,6 +108,7 @@ func (s *Service) CreateChangeSet(
 			return errs.New(errs.Exists, "AlreadyExistsException", "ChangeSet %s already exists", cs.Name)
 		case len(st.ChangeSets) >= maxChangeSets:
 			return errs.New(errs.Limit, "LimitExceededException", "ChangeSet limit exceeded for stack %s", st.ARN)
+		// The stack is new, and is stored together with this change set.
 		case st.Status == "":
 			if err := st.setStatus(tx, ReviewInProgress, "User Initiated"); err != nil {
 				return err
@@ -172,6 +174,7 @@ func (p *planner) adopt(ctx context.Context, imports []Import, existing bool) er
 		}
 	}
 	p.next.Adopt, p.next.AdoptARNs = map[string]string{}, map[string]string{}
+	// The first asked imports are explicit. The others are only candidates, and are skipped if they do not exist.
 	for n, i := range imports {
 		id, err := p.identify(ctx, i)
 		if err == nil {

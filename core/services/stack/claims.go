@@ -63,6 +63,7 @@ func (r *run) acquireClaims(ctx context.Context, t *task, q *Request) error {
 	if err != nil {
 		return err
 	}
+	// The stack held no claim before, so no earlier attempt can have created the resource.
 	if q.ID == "" && len(held) == 0 {
 		t.nothingCreated = true
 	}

@@ -54,6 +54,7 @@ func (s *Service) reconcile(ctx context.Context, k key, runs *runCache, log *slo
 	if st != nil && s.Suspended(st) {
 		return controller.SuspendedPoll, nil
 	}
+	// waiting means that the run does not fit in the account's memory budget yet.
 	r, waiting := runs.get(k, opt.Value(st).Phase)
 	if waiting {
 		keep = true
@@ -73,6 +74,7 @@ func (s *Service) reconcile(ctx context.Context, k key, runs *runCache, log *slo
 			return longestPoll, nil
 		}
 	}
+	// A deletion may use the reserved disk space, so that it works on a full disk.
 	if r.stack.Status == DeleteInProgress {
 		ctx = kv.WithReserve(ctx, kv.ReserveAll)
 	}
@@ -160,6 +162,7 @@ func (s *Service) claim(ctx context.Context, k key, log *slog.Logger) (*run, err
 	if err != nil || r.stack == nil {
 		return nil, err
 	}
+	// The operation is over, and only its events remain to be published to SNS.
 	if !r.stack.Busy() {
 		return r, nil
 	}
@@ -191,6 +194,7 @@ func (r *run) round(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
+	// Commits under this context fail once another run owns the stack.
 	fenced := controlstore.WithCondition(ctx, working.Key(st.Account, st.ID), owner)
 	if r.who, r.actorErr = r.Actor(ctx, st, st.Role, st.Operation.Author); transient(r.actorErr) {
 		return 0, r.actorErr
@@ -221,6 +225,7 @@ func (r *run) round(ctx context.Context) (time.Duration, error) {
 	if r.over || r.more || r.stack.Notified < r.stack.Events {
 		wait = 0
 	}
+	// A delay of 0 would mean no further round.
 	return max(wait, time.Nanosecond), nil
 }
 
@@ -245,11 +250,13 @@ func (r *run) commit(ctx context.Context, end transition) error {
 		}
 		return r.write(tx, st, end)
 	})
+	// st is nil if another run has taken over, or if the stack is gone.
 	if r.over = st == nil || st.Phase != r.stack.Phase || !st.Busy() || !r.stack.Busy(); err != nil || r.over {
 		return err
 	}
 	for _, t := range r.order {
 		t.dirty = false
+		// The stack was woken, for example by a signal. Make its tasks due now, unless they are backing off.
 		if opt.Value(woken) != r.wakeups && t.faults == 0 {
 			t.due = time.Time{}
 		}

@@ -106,6 +106,7 @@ func driftOf(ctx context.Context, kind *Type, r *Request) *Drift {
 	expected, actual := template.Object{}, template.Object{}
 	for name, v := range r.Properties {
 		_, observable := observed[name]
+		// Skip properties that cannot be read, are masked by NoEcho, or have dynamic references.
 		if observable && template.Equal(v, r.Shown()[name]) && !strings.Contains(template.Text(v), "{{resolve:") {
 			expected[name], actual[name] = v, observed[name]
 		}
@@ -136,6 +137,7 @@ type comparison struct {
 // Fields that the template omits may have any value. The order of lists does not count.
 func (c *comparison) covers(at string, expected, actual any, record bool) bool {
 	if c.steps--; c.steps < 0 {
+		// Give up. Callers detect the exhausted budget by c.steps.
 		return true
 	}
 	same := true

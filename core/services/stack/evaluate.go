@@ -113,6 +113,7 @@ func (e *evaluator) connect(ctx context.Context, who iam.Principal, physical fun
 		if p == nil {
 			return template.Unknown, nil
 		}
+		// Live attributes are read from the resource itself, once per call of connect.
 		if kind := e.typeOf(name); slices.Contains(kind.Live, attribute) && live[name] == nil {
 			r := newRequest(who, e.stack, &Resource{LogicalID: name, Type: e.TypeOf(name)}, &Physical{State: p.State})
 			if _, err := kind.Read(ctx, r); transient(err) { // after other errors, fall back to the stored value
@@ -129,6 +130,7 @@ func (e *evaluator) connect(ctx context.Context, who iam.Principal, physical fun
 			return live[name][attribute], nil
 		case p.Attributes[attribute] != nil:
 			return p.Attributes[attribute], nil
+		// The empty attribute stands for Ref.
 		case attribute == "":
 			return p.ID, nil
 		}
@@ -138,6 +140,7 @@ func (e *evaluator) connect(ctx context.Context, who iam.Principal, physical fun
 
 // evaluate returns the value of an expression, and a copy with secrets masked. The error reveals no secret.
 func (e *evaluator) evaluate(section string, expression any) (v, masked any, err error) {
+	// Evaluate with masking first. The callbacks set e.secret if a second, unmasked pass is needed.
 	e.Mask, e.secret = true, false
 	masked, err = e.Evaluate(section, expression)
 	e.Mask = false
@@ -161,6 +164,7 @@ func (e *evaluator) spec(name string) (*Spec, error) {
 	if e.secret { // both forms are stored
 		size += template.Size(masked)
 	}
+	// A resource may be evaluated repeatedly, so replace its earlier size in the total.
 	if e.total, e.spent[name] = e.total+size-e.spent[name], size; e.total > maxStackBytes {
 		return nil, template.Invalid("The resources of a stack may have at most %d bytes of properties.", maxStackBytes)
 	}

@@ -92,6 +92,7 @@ func (r *run) notify(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		// Drop the notification if the stack's principal is no longer usable.
 		if e == nil || r.actorErr != nil {
 			continue
 		}
@@ -127,6 +128,7 @@ func (s *Service) Signal(
 	ctx context.Context, st *Stack, logicalID string, signal Signal, accept func(*Resource) (*Physical, error),
 ) error {
 	return s.Tables.Update(ctx, st.Account, func(tx table.Tx) error {
+		// Load makes the commit conditional on the row; get then decrypts it.
 		if _, err := resources.Load(tx, st.row(logicalID)); err != nil {
 			return err
 		}

@@ -40,6 +40,7 @@ func (s *Service) Importers(ctx context.Context, account, name string) ([]string
 func (s *Service) importValue(ctx context.Context, account, name string, importer *Stack) (value string, _ error) {
 	err := s.Tables.Update(ctx, account, func(tx table.Tx) error {
 		x, err := exports.Load(tx, name)
+		// A stack cannot import its own export.
 		if x == nil || importer != nil && x.Stack == importer.ARN {
 			return cmp.Or(err, template.Invalid("No export named %.255s found.", name))
 		}
@@ -99,6 +100,7 @@ func (st *Stack) setExports(tx table.Tx, outputs []Output) (refusal string, _ er
 		case err != nil:
 			return "", err
 		case x != nil && x.Stack != st.ARN:
+			// A stack's ARN ends in /NAME/ID.
 			return "Export with name " + name + " is already exported by stack " + path.Base(path.Dir(x.Stack)), nil
 		case x != nil && wanted[name] != nil && x.Value == wanted[name].Value:
 		case x == nil || len(x.Importers) == 0:

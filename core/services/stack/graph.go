@@ -57,6 +57,7 @@ func (e *evaluator) check(name string, spec *Spec) (problems []template.Problem)
 		shown := *spec
 		shown.Properties = spec.Shown()
 		problems = kind.Check(e.Template, name, &shown)
+		// Check the unmasked values too, but discard those messages, which could reveal secrets.
 		if len(problems) == 0 && spec.Masked != nil && len(kind.Check(e.Template, name, spec)) > 0 {
 			problems = []template.Problem{{Path: []string{"Properties"}, Message: "a value with NoEcho is not valid"}}
 		}

@@ -36,5 +36,6 @@ func (r *run) watchQuota(ctx context.Context) error {
 func (r *run) admitAttributes(p *Physical, q *Request) bool {
 	more := template.Size(q.Attributes) - template.Size(p.Attributes)
 	r.attributeBytes += more
+	// advancing is false during rollbacks, cleanups and deletions.
 	return more <= 0 || r.attributeBytes <= maxAttributeBytes || !r.stack.advancing()
 }

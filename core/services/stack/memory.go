@@ -121,6 +121,7 @@ func (c *runCache) admit(k key, r *run) bool {
 	}
 	all := c.byAccount[k.account]
 	cached := cachedRun{memory: r.templateMemory, parent: idIn(r.stack.Parent), phase: r.stack.Phase}
+	// Store a placeholder first, from which mayStart reads the memory needed.
 	c.set(k, cached)
 	if !all.mayStart(k.id, c.budget.Unreserved(k.account)) {
 		return false

@@ -31,9 +31,11 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 		return nil
 	case r.actorErr != nil:
 		return r.actorErr
+	// The stack is neither deploying a template nor removing resources, so it is rolling back an update.
 	case !st.advancing():
 		return r.planRollback(ctx, t)
 	case r.graph.specs[t.LogicalID] == nil: // the cleanup will delete it
+		// permit checks the stack policy.
 		err := st.permit("Update:Delete", t.Resource)
 		t.Done = err == nil
 		return err
@@ -79,6 +81,7 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 
 // planRollback plans the rollback to the state before an update. The cleanup deletes what the update has added.
 func (r *run) planRollback(ctx context.Context, t *task) error {
+	// Former is the state before the update, or nil if there is none to restore.
 	if t.Former == nil {
 		t.Done = true
 		return nil
@@ -95,6 +98,7 @@ func (r *run) planRollback(ctx context.Context, t *task) error {
 	if p := t.Current; p != nil && p.Ready && p.Previous == nil && t.kind.Diverged != nil {
 		d := compare(t.kind, &p.Spec, &t.Former.Spec)
 		if !d.physical() && t.kind.Diverged(newRequest(r.who, r.stack, t.Resource, p)) {
+			// The declaration is unchanged, but the resource has diverged. Setting Previous forces an update.
 			p.Previous = new(p.Spec)
 		}
 	}
@@ -132,6 +136,7 @@ func (r *run) planTowards(ctx context.Context, t *task, spec *Spec) error {
 	case !p.Ready:
 		return r.planRetry(ctx, t, spec)
 	}
+	// Previous is non-nil while an update of the resource is unfinished.
 	d := compare(t.kind, &p.Spec, spec)
 	switch {
 	case p.Previous != nil && d.physical() && !t.kind.AlwaysUpdate: // undo the update that has failed
@@ -147,6 +152,7 @@ func (r *run) planTowards(ctx context.Context, t *task, spec *Spec) error {
 		p.Spec, p.Previous = *spec, cmp.Or(p.Previous, new(p.Spec))
 		r.beginStep(t, stepUpdate, true, "")
 	default:
+		// The physical resource needs no change. Only record the new declaration.
 		if template.Text(&p.Spec) != template.Text(spec) {
 			r.saveForRollback(t)
 			p.Spec, t.dirty = *spec, true
@@ -182,6 +188,7 @@ func (t *task) addHistory(q *Request) {
 	if t.Step != stepUpdate {
 		return
 	}
+	// An update that is not the task's last step undoes a failed update.
 	q.RollingBack = q.RollingBack || !t.Last
 	if t.Former != nil && t.Former.Token == q.Token && template.Equal(t.Former.Spec.Properties, q.Properties) {
 		q.Stable = &t.Former.State
@@ -263,6 +270,7 @@ func (r *run) planRemoval(t *task) {
 	} else if !unwanted && t.Status == UpdateFailed { // refused before any change
 		r.report(t, UpdateComplete, "")
 	}
+	// dropped deletes the resource's row. A deleted stack, or one whose creation was rolled back, keeps its rows.
 	t.Done, t.dropped = true, unwanted && !st.is(DeleteInProgress, RollbackInProgress)
 	t.Former, t.dirty = nil, t.dirty || t.dropped || t.Former != nil
 }
@@ -278,6 +286,8 @@ func (r *run) deletionPolicy(t *task) string {
 	// before its parent has failed.
 	undoing := st.Undoing() && (r.added(t) || st.Status == DeleteInProgress)
 	chosen := p.Spec.DeletionPolicy
+	// A replaced resource follows its UpdateReplacePolicy (Disposal). Outside a cleanup, a DeletionPolicy other than
+	// Delete takes precedence.
 	if t.Step == stepDiscard && (st.cleaning() || chosen == "" || chosen == policyDelete) {
 		chosen = p.Disposal
 	}

@@ -32,6 +32,7 @@ func (s *Service) NewStack(account, name string) *Stack {
 func (s *Service) change(ctx context.Context, known *Stack, apply func(table.Tx, *Stack) error) error {
 	return s.Tables.Update(ctx, known.Account, func(tx table.Tx) error {
 		st, err := stacks.Load(tx, known.ID)
+		// Phase counts status changes, so it is 0 only for a stack that was never stored.
 		if err == nil && known.Phase == 0 {
 			st, err = new(*known), claimName(tx, known)
 		}
@@ -41,6 +42,7 @@ func (s *Service) change(ctx context.Context, known *Stack, apply func(table.Tx,
 		if err := apply(tx, st); err != nil {
 			return err
 		}
+		// Wake the controller if it has an operation to run, or events to publish.
 		if st.Busy() || st.Notified < st.Events {
 			if err := wake(tx, st.ID); err != nil {
 				return err
@@ -102,6 +104,7 @@ func (s *Service) Create(ctx context.Context, known *Stack, v *Version, op Opera
 
 // CheckUpdatable returns an error if the status of the stack allows no update.
 func (st *Stack) CheckUpdatable() error {
+	// Held marks a nested stack's operation, whose cleanup waits for the parent.
 	if st.is(CreateComplete, UpdateComplete, UpdateRollbackComplete, ImportComplete, ImportRollbackComplete,
 		CreateFailed, UpdateFailed) || st.Status == UpdateCleanup && st.Operation.Held {
 		return nil
@@ -165,6 +168,7 @@ func (s *Service) Delete(ctx context.Context, known *Stack, op Operation) error 
 			return err
 		}
 		before := st.Status
+		// Remove all exports. That is refused while another stack imports one.
 		refusal, err := st.setExports(tx, nil)
 		if err != nil {
 			return err
@@ -216,6 +220,7 @@ func (s *Service) RollBack(ctx context.Context, known *Stack, op Operation, from
 		if st.Status == UpdateInProgress && !s.Suspended(st) {
 			op.Author = st.Operation.Author
 		}
+		// No version was ever deployed successfully, so this rolls back the creation.
 		if st.Stable == "" {
 			return st.begin(tx, op, RollbackInProgress)
 		}

@@ -44,6 +44,7 @@ func (r *run) loadTasks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// advancing means a create, update or import. An update's cleanup needs the template too, to know what stays.
 	if st.advancing() || st.Status == UpdateCleanup {
 		if err := r.loadGraph(all); err != nil && !st.advancing() {
 			return err
@@ -60,6 +61,7 @@ func (r *run) loadTasks(ctx context.Context) error {
 		if t.kind == nil {
 			return fmt.Errorf("stack %s has the unknown type %s", st.ARN, t.Type)
 		}
+		// The stored progress is from an earlier phase. End any step that it left unfinished.
 		if t.Phase != st.Phase {
 			r.cancel(t)
 			t.Progress = Progress{Phase: st.Phase}
@@ -88,6 +90,7 @@ func (r *run) loadGraph(all map[string]*Resource) error {
 	if err != nil {
 		return err
 	}
+	// Start a fresh evaluator, which registers the stack as an importer of the exports that it reads.
 	r.graph, r.eval = g, r.newEvaluator(r.stack, r.version)
 	r.eval.find.importer = r.stack
 	for _, name := range g.order {
@@ -147,6 +150,7 @@ func (r *run) advance(ctx context.Context) (transition, error) {
 		}
 		r.eval.connect(ctx, r.who, func(u use) *Physical { return r.tasks[u.name].Current })
 	}
+	// Unless rollback is disabled, one failed resource aborts all others.
 	fragile := r.stack.advancing() && r.stack.Operation.OnFailure != OnFailureDoNothing
 	abort := r.failure != "" || fragile && len(r.failed()) > 0
 	planned, active := 0, false
@@ -162,6 +166,7 @@ func (r *run) advance(ctx context.Context) (transition, error) {
 				planned++
 			}
 			if t.dirty && controller.Throttled(ctx) {
+				// The account has hit its rate limit, so leave the rest to the next round.
 				planned = maxPlanned
 			}
 		}

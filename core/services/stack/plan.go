@@ -49,6 +49,7 @@ type planner struct {
 
 func (s *Service) newPlanner(ctx context.Context, who iam.Principal, st *Stack, v *Version) (p *planner, err error) {
 	p = &planner{Service: s, who: who, stack: st, next: v}
+	// "" selects the current version. The call refreshes its stack argument, so pass a copy.
 	if p.old, err = s.VersionWithBody(ctx, new(*st), ""); err != nil {
 		return nil, err
 	}
@@ -75,6 +76,7 @@ func (p *planner) plan(ctx context.Context, precise bool) ([]*Change, error) {
 	p.eval.connect(ctx, p.who, func(u use) *Physical {
 		// The graph lacks dependencies whose names come from a lookup.
 		if p.mayChange(u, precise) || p.have[u.name] == nil {
+			// The value is unknown until the update has run.
 			return nil
 		}
 		return p.have[u.name].Current
@@ -109,6 +111,8 @@ func (p *planner) mayChange(u use, precise bool) bool {
 		return false
 	}
 	volatile := p.Cloud.Type(c.Type).Volatile
+	// Every value of a new or replaced resource may change. The attribute "" is the Ref, which an in-place update
+	// normally keeps.
 	return c.Replacement != "False" || slices.Contains(volatile, u.attribute) ||
 		u.attribute != "" && (!precise || p.changed[u] || slices.Contains(volatile, "*"))
 }
@@ -123,6 +127,7 @@ func (p *planner) changeOf(name string, spec *Spec, precise bool) *Change {
 		return c
 	}
 	current, kind := p.have[name].Current, p.eval.typeOf(name)
+	// Previous is set after a failed update, and is then the last declaration that was fully applied.
 	before := cmp.Or(current.Previous, &current.Spec)
 	d := compare(kind, before, spec)
 	c.Action, c.PhysicalID, c.Before, c.Replacement = "Modify", current.ID, contextOf(before), "False"
@@ -145,6 +150,7 @@ func (p *planner) changeOf(name string, spec *Spec, precise bool) *Change {
 			Detail{Attribute: "Properties", Recreation: "Never", Source: "Automatic", Dynamic: true})
 	}
 	switch {
+	// A resource whose creation has failed is replaced, unless the creation can be resumed.
 	case !current.Ready && kind.Resumable == nil || slices.ContainsFunc(c.Details,
 		func(d Detail) bool { return d.Recreation == "Always" && !d.Dynamic }):
 		c.Replacement, c.PolicyAction = "True", "ReplaceAnd"+cmp.Or(spec.UpdateReplacePolicy, policyDelete)
@@ -192,6 +198,7 @@ func (c *Change) mayKeepResource() bool { return c.Action == "Modify" && c.Repla
 func (p *planner) changesStack(role string) bool {
 	outputs, err := p.eval.outputs()
 	old, next := p.old, p.next
+	// If the current version is not the stable one, even an identical template has work to do.
 	return err != nil || p.stack.Stable != p.stack.Version || p.stack.Stable == "" || role != "" &&
 		role != p.stack.Role ||
 		!slices.Equal(outputs, old.Outputs) || !maps.Equal(old.Parameters, next.Parameters) ||

@@ -116,8 +116,10 @@ func (st *Stack) Busy() bool {
 }
 
 func (st *Stack) is(statuses ...string) bool { return slices.Contains(statuses, st.Status) }
-func (st *Stack) advancing() bool            { return st.is(CreateInProgress, UpdateInProgress, ImportInProgress) }
-func (st *Stack) cleaning() bool             { return st.is(UpdateCleanup, UpdateRollbackCleanup) }
+
+// advancing reports whether the stack is deploying a version, rather than rolling back, cleaning up or deleting.
+func (st *Stack) advancing() bool { return st.is(CreateInProgress, UpdateInProgress, ImportInProgress) }
+func (st *Stack) cleaning() bool  { return st.is(UpdateCleanup, UpdateRollbackCleanup) }
 
 // Undoing reports whether the stack is reverting an operation: by a rollback, or by the deletion that follows a failed
 // creation.

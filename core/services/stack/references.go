@@ -38,6 +38,7 @@ func (r *run) resolveSecrets(ctx context.Context, t *task, q *Request) error {
 	if err != nil || uses == 0 {
 		return err
 	}
+	// Keep the unresolved properties as the form that may be shown.
 	q.Masked, q.Properties = q.Shown(), resolved.(template.Object)
 	if q.Type == StackType { // the nested stack would resolve its parameters again
 		if err := template.RejectReferences(resolved, "the value of a secret"); err != nil {
@@ -52,6 +53,7 @@ func (r *run) resolveSecrets(ctx context.Context, t *task, q *Request) error {
 	resolved, err = template.Resolve(q.Previous.Properties, func(service, key string) (any, error) {
 		v := t.secrets[service+":"+key]
 		if v == nil || left <= 0 {
+			// nil leaves the reference unresolved.
 			return nil, nil
 		}
 		left -= template.Size(v)

@@ -14,6 +14,7 @@ import (
 // Only properties that were applied successfully count. An import applies none, and the stored properties lack the
 // values of secrets, which may have changed.
 func (t *task) allowStoredPolicies(ctx context.Context, q *Request) context.Context {
+	// Former is the state before the update. If its Previous is set, its own update never finished.
 	old := t.Former
 	if !q.RollingBack || old == nil || !old.Ready || old.Imported || old.Previous != nil ||
 		!template.Equal(old.Spec.Properties, q.Properties) {

@@ -41,6 +41,7 @@ func (r *Request) addMasked(v, masked any) {
 	case []any:
 		others := template.List(masked)
 		for i, item := range v {
+			// If the lengths differ, as when the list is masked as a whole, all items count as secrets.
 			if len(others) == len(v) {
 				masked = others[i]
 			}
@@ -56,6 +57,7 @@ func (r *Request) addMasked(v, masked any) {
 // AddSecret makes [Request.Redact] hide a text, also within JSON.
 func (r *Request) AddSecret(text string) {
 	quoted := template.Text([]any{text})
+	// Strip the surrounding [" and "] to get the JSON-escaped form.
 	for _, form := range []string{text, quoted[2 : len(quoted)-2]} {
 		if form != "" && len(r.secrets) <= maxSecrets && !slices.Contains(r.secrets, form) {
 			r.secrets = append(r.secrets, form)

@@ -37,6 +37,7 @@ func (r *run) progress(t *task) string {
 		return DeleteInProgress
 	case t.Step == stepImport:
 		return ImportInProgress
+	// added means that the resource is new since the stack's last stable state.
 	case r.added(t) && t.Step != stepUpdate && t.Step != stepCleanup:
 		return CreateInProgress
 	}
@@ -56,6 +57,7 @@ func (r *run) report(t *task, status, reason string) {
 	if e.PhysicalID == "" && !t.deleting() {
 		e.PhysicalID = t.PhysicalID // the ID of the resource that is being replaced
 	}
+	// Deleting a replaced resource during a cleanup does not change the logical resource's status.
 	if t.Step != stepDiscard || !r.stack.cleaning() {
 		t.Status, t.Reason, t.PhysicalID = status, e.Reason, e.PhysicalID
 	}
@@ -171,6 +173,7 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 	if r.actorErr != nil {
 		return r.actorErr
 	}
+	// Claims reserve the resource's name against other stacks.
 	if err := r.acquireClaims(ctx, t, q); err != nil {
 		return err
 	}
@@ -185,6 +188,7 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 	case owner != "":
 		return template.Invalid("The resource with this name now belongs to stack %s. Rename or remove it.", owner)
 	}
+	// An earlier Create may have succeeded without its result being recorded.
 	if q.ID == "" && !t.nothingCreated {
 		if err := t.kind.Find.call(ctx, q); err != nil {
 			return err
@@ -209,6 +213,7 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 	}
 	if q.ID == "" {
 		err := t.kind.Create.call(ctx, q)
+		// After a transient error, the resource may exist although no ID was returned.
 		t.nothingCreated = q.ID == "" && (errors.Is(err, ErrPending) || !transient(err))
 		if err != nil {
 			return err
@@ -223,6 +228,7 @@ func (r *run) record(t *task, q *Request, err error) {
 	if !r.admitAttributes(p, q) {
 		q.Attributes, err = p.Attributes, template.Invalid("The attributes of the resources are too large.")
 	}
+	// Apply has made a new resource. Queue the old one for deletion in the cleanup.
 	if q.Replaced && t.Step == stepUpdate {
 		old := *p
 		old.Spec, old.Previous, old.Disposal = *p.Previous, nil, p.Spec.UpdateReplacePolicy
@@ -231,6 +237,7 @@ func (r *run) record(t *task, q *Request, err error) {
 	if p.ID == "" && q.ID != "" && t.Step == stepCreate {
 		q.Notes = slices.Insert(q.Notes, 0, "Resource creation Initiated")
 	}
+	// The resource is partly deleted, so a rollback must create it again.
 	if q.Deleting && p.Ready && !r.removing() {
 		p.Ready, t.dirty = false, true
 	}
@@ -248,6 +255,7 @@ func (r *run) record(t *task, q *Request, err error) {
 		}
 	case t.Step == stepCleanup:
 		r.endStep(t)
+	// The deletion only makes way for a new resource, so it gets no DELETE_COMPLETE event.
 	case t.deleting() && !r.removing():
 		r.forget(t)
 	case t.deleting():

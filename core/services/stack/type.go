@@ -157,7 +157,7 @@ type Request struct {
 	// Deleting is set by a Delete once the service has begun the deletion. If Delete fails after that, a rollback
 	// finishes the deletion and creates the resource again.
 	Deleting bool
-	// Notes become events. Remark becomes the reason of the event that ends the step.
+	// Notes become events. StatusReason becomes the reason of the event that ends the step.
 	Notes        []string
 	StatusReason string
 

@@ -81,6 +81,7 @@ func (s *Service) version(v kv.View, st *Stack, id string, withBody bool) (*Vers
 		*st, id = *now, now.Version
 	}
 	found, err := versions.get(s, v, st.Account, st.row(id))
+	// A YAML 1.2 version always needs its body, for repairNoEcho.
 	if found == nil || err != nil || !withBody && found.Dialect == template.YAML11 {
 		return cmp.Or(found, new(Version)), err
 	}
@@ -194,6 +195,7 @@ func (s *Service) Compile(ctx context.Context, who iam.Principal, st *Stack, in 
 		return nil, err
 	}
 	e := s.newEvaluator(st, v)
+	// Rules cannot refer to resources, so they need no resource callback.
 	e.connect(ctx, who, nil)
 	if err := e.CheckRules(); err != nil {
 		return nil, err
@@ -204,6 +206,7 @@ func (s *Service) Compile(ctx context.Context, who iam.Principal, st *Stack, in 
 		}
 	}
 	v.Description = template.Text(v.parsed.Root["Description"])
+	// Building the dependency graph validates the resources and outputs.
 	if _, err := s.newEvaluator(st, v).graph(); err != nil {
 		return nil, err
 	}

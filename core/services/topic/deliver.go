@@ -70,6 +70,7 @@ func (s *Service) reconcile(ctx context.Context, name string) (result controller
 	})
 	var out *spool.Response
 	if err == nil && d.to != nil {
+		// Compromise recovery can suspend a subscription.
 		if controller.Suspended(ctx, ref.Account, d.to.workName()) {
 			return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
 		}
@@ -83,6 +84,7 @@ func (s *Service) reconcile(ctx context.Context, name string) (result controller
 		return result, nil
 	case err != nil:
 	case out.More || len(out.Messages) > 0:
+		// Continue at once. A delay of 0 would mean no further run.
 		result.AgainAfter = time.Nanosecond
 	default:
 		result.AgainAfter = out.Next
@@ -132,6 +134,7 @@ func (d *delivery) run(ctx context.Context) (*spool.Response, error) {
 	_, err = d.Spools.Do(ctx, &spool.Request{Spec: spec, Change: d.settleAll(ctx, out.Messages)})
 	clear(out.Messages) // only their number is still needed
 	memory.shrink(ctx, 0)
+	// Sleep long enough to keep the delivery policy's maxReceivesPerSecond.
 	return out, controller.Idle(ctx, func() error {
 		controller.Sleep(ctx, time.Duration(len(out.Messages))*time.Second/time.Duration(perSecond))
 		return err
@@ -147,6 +150,7 @@ func (d *delivery) settleAll(ctx context.Context, messages []spool.Message) []sp
 	for i, m := range messages {
 		changes[i].Receipt = m.Receipt
 		if !d.topic.FIFO() {
+			// A standard topic has no ordering, so give each message its own group.
 			m.Group = strconv.Itoa(i)
 		}
 		groups[m.Group] = append(groups[m.Group], i)
@@ -174,6 +178,7 @@ func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Durat
 		d.recordFailure(ctx, "The message could not be decrypted or signed. Check its KMS key.", outcomeRetried)
 		return time.Minute, false
 	}
+	// Only confirmation messages have a Token. Drop all others while the subscription is unconfirmed.
 	if d.to.Pending && n.Token == "" {
 		return 0, true
 	}

@@ -84,6 +84,7 @@ func (d *delivery) post(ctx context.Context, n *notification) error {
 		"Content-Type": {"text/plain; charset=UTF-8"}, "User-Agent": {"Amazon Simple Notification Service Agent"},
 		"x-amz-sns-message-type": {n.Type}, "x-amz-sns-message-id": {n.MessageID}, "x-amz-sns-topic-arn": {n.TopicArn},
 	}
+	// Only confirmation messages have a Token.
 	if n.Token == "" {
 		req.Header.Set("Content-Type", d.policy.Request.ContentType)
 		req.Header.Set("x-amz-sns-subscription-arn", d.SubscriptionARN(d.to))
@@ -93,6 +94,7 @@ func (d *delivery) post(ctx context.Context, n *notification) error {
 	}
 	resp, err := cmp.Or(d.clients[d.to.Owner], d.clients[""]).Do(req)
 	if err != nil {
+		// Strip the url.Error, which quotes the URL.
 		return fmt.Errorf("posting: %w", errors.Unwrap(err))
 	}
 	defer resp.Body.Close()

@@ -66,6 +66,7 @@ func (d *delivery) mailDelay() time.Duration {
 }
 
 func (d *delivery) sendMail(ctx context.Context, n *notification) error {
+	// Consume a token. The caller has already checked mailDelay.
 	d.mailRate().Reserve()
 	from := mail.Address{Name: d.topic.Settings["DisplayName"], Address: d.own.Mail.From}
 	subject, text := cmp.Or(n.Subject, "Notification"), n.Message+"\n\n--\nTo unsubscribe, visit "+n.UnsubscribeURL

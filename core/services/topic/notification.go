@@ -71,12 +71,14 @@ func (d *delivery) render(ctx context.Context, m spool.Message) (*notification, 
 			n.MessageAttributes[name] = a
 		}
 	}
+	// Only confirmation messages have a Token.
 	if n.Token != "" {
 		n.SubscribeURL = d.own.URL + "/?Action=ConfirmSubscription&TopicArn=" + n.TopicArn + "&Token=" + n.Token
 	} else {
 		n.UnsubscribeURL = d.own.URL + "/?Action=Unsubscribe&SubscriptionArn=" + d.SubscriptionARN(d.to)
 		n.raw = d.to.Settings[rawDelivery] == "true"
 	}
+	// Raw and plain email deliveries have no JSON envelope to sign, and FIFO notifications are unsigned.
 	if n.raw || d.topic.FIFO() || d.to.Protocol == "email" {
 		return n, nil
 	}

@@ -113,6 +113,7 @@ func (a *audience) choose(c *queue.Content) (chosen []int, _ error) {
 			}
 			subject = bodies[sub.Protocol]
 		}
+		// A message with nothing to filter on matches no filter policy.
 		if a.filters[i] == nil || len(subject) > 0 && a.filters[i].Match(subject, &a.steps) {
 			chosen = append(chosen, i)
 		}
@@ -214,6 +215,7 @@ func (s *Service) SendConfirmation(ctx context.Context, t *Topic, sub *Subscript
 		kind = "UnsubscribeConfirmation"
 		text = "deactivate subscription " + s.SubscriptionARN(sub) + ".\nTo cancel this operation and restore"
 	}
+	// The deduplication key enforces the five minutes. To indexes the one-element list passed to fanOut.
 	m := spool.Outgoing{Key: kind + " " + sub.ID, Group: kind, To: []int{0}}
 	m.Body, err = s.cipher.Seal(ctx, t.Account, "", &queue.Content{
 		Body:   "You have chosen to " + text + " the subscription, visit the SubscribeURL included in this message.",

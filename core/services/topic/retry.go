@@ -29,11 +29,14 @@ func (p *retryPolicy) withDefaults() *retryPolicy {
 		new(opt.Value(r.AtMax)), new(opt.Value(r.Immediate)), new(opt.Value(r.AtMin)), cmp.Or(r.Backoff, "linear")}
 }
 
-// delay returns the wait after a number of failed attempts, or false if no attempt is left. p must come from complete.
+// delay returns the wait after a number of failed attempts, or false if no attempt is left. p must come from
+// withDefaults.
 func (p *retryPolicy) delay(failures int) (time.Duration, bool) {
 	if failures <= *p.Immediate || failures > *p.Retries {
 		return 0, failures <= *p.Retries
 	}
+	// Retries have four phases: immediate, minimum delay, backoff and maximum delay. x runs from 0 to 1 during the
+	// backoff.
 	step, steps := failures-*p.Immediate-*p.AtMin, *p.Retries-*p.Immediate-*p.AtMin-*p.AtMax
 	x, least, most := max(float64(step-1)/float64(max(steps-1, 1)), 0), float64(*p.MinDelay), float64(*p.MaxDelay)
 	seconds := least * math.Pow(most/least, x)
@@ -76,6 +79,7 @@ type subscriptionPolicy struct {
 	Guaranteed bool            `json:"guaranteed"`
 }
 
+// check validates the policy. decoded reports whether its JSON could be parsed.
 func (p *subscriptionPolicy) check(decoded bool) error {
 	r, reason := p.Retry.withDefaults(), ""
 	_, _, badType := mime.ParseMediaType(opt.Value(p.Request).ContentType)
@@ -119,10 +123,12 @@ func (t *Topic) effectivePolicy() (p topicPolicy) {
 // policyOf returns how messages are delivered to a subscription. Queues and mail have AWS's fixed policies.
 func (t *Topic) policyOf(sub *Subscription) (p subscriptionPolicy) {
 	if sub.Protocol == toQueue {
+		// 3 immediate retries, 2 after a second, 10 with backoff, and 100,000 after 20 seconds.
 		p.Retry = &retryPolicy{new(1), new(20), new(100_015), new(100_000), new(3), new(2), "exponential"}
 		return p
 	}
 	if !sub.isHTTP() {
+		// 2 retries after 10 seconds, 10 with backoff, and 38 after 10 minutes.
 		p.Retry = &retryPolicy{new(10), new(600), new(50), new(38), new(0), new(2), "exponential"}
 		return p
 	}

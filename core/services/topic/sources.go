@@ -67,6 +67,7 @@ func (s *Service) withTopic(ctx context.Context, name string, read func(table.Tx
 	r, _, _ := s.ParseARN(name)
 	return s.Tables.Update(ctx, r.Account, func(tx table.Tx) error {
 		t, err := Load(tx, r.Name)
+		// The comparison rejects invalid ARNs and those of subscriptions.
 		if t == nil || s.ARN(r) != name {
 			return cmp.Or[error](err, ErrNotFound)
 		}

@@ -199,6 +199,7 @@ func (s *Service) Subscribe(
 	rand.Read(token) // never fails
 	sub.Sealed = s.IAM.Sealer().Seal(sub.row(), iam.NewSecret(hex.EncodeToString(token)+endpoint))
 	err = sub.Save(tx, t)
+	// Index the subscription in both accounts. tx is a copy, so the caller's Account is unaffected.
 	for _, tx.Account = range []string{t.Account, sub.Owner} {
 		err = errors.Join(err, listings.Put(tx, s.SubscriptionARN(sub), &struct{}{}))
 	}
@@ -216,6 +217,7 @@ func (s *Service) pruneAndFindDuplicate(
 		if old.Pending && kv.TimeOf(s.Tables.KV).Passed(old.Asked.Add(tokenTTL)) {
 			count, err = count-1, errors.Join(err, s.Unsubscribe(tx, t, old))
 		} else if old.Protocol == sub.Protocol && old.Endpoint == sub.Endpoint && old.Owner == sub.Owner {
+			// Endpoint omits the password, so compare the full URLs too.
 			if _, whole, unread := s.secretsOf(old); whole == endpoint || unread != nil {
 				return old, cmp.Or(err, unread)
 			}
@@ -241,6 +243,7 @@ func (s *Service) Confirm(tx table.Tx, t *Topic, token string, authenticate bool
 	if subtle.ConstantTimeCompare([]byte(want), []byte(token[:tokenLength])) != 1 || time.Since(sub.Asked) > tokenTTL {
 		return nil, cmp.Or(err, Invalid("Token"))
 	}
+	// Confirming again can turn on AuthenticateOnUnsubscribe, but never turn it off.
 	if !sub.Pending && (sub.Authenticated || !authenticate) {
 		return sub, nil
 	}

@@ -165,6 +165,7 @@ func (s *Service) Create(
 ) error {
 	t := &Topic{Ref: queue.Ref{Account: tx.Account, Name: name}, Spool: spool.NewID(spool.Topics, tx.Account)}
 	t.Settings, t.Policy.Text = map[string]string{}, s.defaultPolicy(t)
+	// Preset tags come from a calling service, such as CloudFormation.
 	t.Tags = preset.Of(ctx).Tags
 	different := Invalid("Attributes Reason: Topic already exists with different attributes")
 	switch fifo := strings.EqualFold(attributes["FifoTopic"], "true"); {
@@ -253,6 +254,7 @@ func (s *Service) Set(ctx context.Context, t *Topic, name, value string) (err er
 			return Invalid("Policy Error: %s", errs.Clip(err.Error()))
 		}
 		return err
+	// These values only restate what the topic's type implies.
 	case name == "FifoTopic" && strings.EqualFold(value, strconv.FormatBool(t.FIFO())),
 		name == byContent && !t.FIFO() && strings.EqualFold(value, "false"):
 		return nil

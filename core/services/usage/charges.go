@@ -68,6 +68,7 @@ func (b *Book) ChargesOf(ctx context.Context, account string, p Period, step int
 	if err != nil {
 		return err
 	}
+	// Skip the months that have expired, and those after the ledger's latest usage (Through).
 	months := Period{max(p.Start, from, b.Expired), min(p.End, ledger.MonthOf(b.Through, 1))}.Cuts(Month)
 	for i := 1; i < len(months) && err == nil; i++ {
 		err = b.service.readers.Do(controller.ForAccount(ctx, account), func() error {
@@ -80,6 +81,7 @@ func (b *Book) ChargesOf(ctx context.Context, account string, p Period, step int
 // charges is like ChargesOf within a month, and takes "" for all accounts.
 func (b *Book) charges(ctx context.Context, account string, p Period, step int64, found func(*Charge) error) error {
 	cuts := p.Cuts(step)
+	// Also cut where a new price list takes effect.
 	for _, l := range b.Lists {
 		if p.Start < l.Start() && l.Start() < p.End {
 			cuts = append(cuts, l.Start())
@@ -106,9 +108,11 @@ func (b *Book) charges(ctx context.Context, account string, p Period, step int64
 			known[t] = c
 		}
 		size := c.Unit.Size
+		// A unit such as GB-month depends on the length of this month.
 		if c.Unit.Monthly {
 			size *= seconds
 		}
+		// Before and After are running totals. Rounding them before subtracting makes the parts add up exactly.
 		after := scaled(u.After, size)
 		c.Usage, c.Quantity = u, decimal.NewFromBigInt(after.Sub(after, scaled(u.Before, size)), -Places)
 		return found(c)
@@ -143,6 +147,7 @@ func (s *Service) Estimate(ctx context.Context, _ time.Time) error {
 	}
 	for account, services := range costs {
 		from, err := s.visibleFrom(ctx, account)
+		// A deleted account had the same ID this month, so recompute without its usage.
 		if err == nil && from > month.Start {
 			clear(services)
 			err = b.ChargesOf(ctx, account, month, Month, add)

@@ -97,9 +97,11 @@ func (s *Service) export(ctx context.Context, asked bool) (files []string, _ err
 		return nil, err
 	}
 	b, err := s.Open(ctx)
+	// Start over if the destination has changed, or if the ledger has been rewound.
 	if done.URL != settings.Export || done.Final > b.Closed {
 		done = exported{URL: settings.Export}
 	}
+	// Began is 0 until the ledger has started.
 	if err != nil || b.Began == 0 || done.Surveyed == b.Surveyed && !asked {
 		return nil, err
 	}

@@ -86,6 +86,7 @@ func (b *Book) writeFOCUS(ctx context.Context, to io.Writer, month int64) error 
 		RegionID: b.service.Region, RegionName: b.service.Region,
 	}}
 	row, size := &rows[0], 0
+	// "" selects all accounts.
 	err := b.charges(ctx, "", p, ledger.Day, func(c *Charge) (err error) {
 		if row.BillingAccountID != c.Account {
 			if row.BillingAccountName, err = b.service.nameOf(ctx, c.Account, month); err != nil {
@@ -146,6 +147,7 @@ func resourceType(r meter.Resource) string {
 // decimal128 returns Parquet's form of a decimal with a scale: the unscaled value in two's complement.
 func decimal128(d decimal.Decimal, scale int32) (encoded [16]byte, fits bool) {
 	n := d.Shift(scale).BigInt()
+	// Every 126-bit number fits in 38 decimal digits.
 	if n.BitLen() > 126 {
 		return encoded, false
 	}

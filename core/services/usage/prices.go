@@ -90,6 +90,7 @@ func (s *Service) replaceList(ctx context.Context, from string, next *price.List
 		if err := book.planList(&b, from, next); err != nil {
 			return err
 		}
+		// Rewriting the ledger's head makes this commit conflict with a concurrent closing of a month.
 		book.Rewrite(&b, book.revision)
 		_, err = s.Ledger.Store.Commit(ctx, ledger.Shard, &b)
 		if !errors.Is(err, kv.ErrConditionFailed) || attempt == controlstore.MaxAttempts {
@@ -107,6 +108,7 @@ func (b *Book) planList(batch *kv.Batch, from string, next *price.List) error {
 	if !exists && next == nil {
 		return errs.New(errs.NotFound, "", "no price list has the date %q", errs.Clip(from))
 	}
+	// Until a month with usage has closed, a list may have any date.
 	if open := time.Unix(b.Closed, 0).UTC().Format(time.DateOnly); from < open && b.Began < b.Closed {
 		return errs.New(errs.Conflict, "", "%s is in a closed month; prices can change from %s on", from, open)
 	}

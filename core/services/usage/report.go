@@ -84,6 +84,7 @@ func (s *Service) Report(ctx context.Context, month string) (*Report, error) {
 		Month: formatMonth(first), Closed: first < b.Closed, Through: time.Unix(min(b.Through, p.End), 0).UTC(),
 		Currency: b.Currency(first), Accounts: []AccountReport{},
 	}
+	// "" selects all accounts. Their charges arrive grouped by account.
 	err = b.charges(ctx, "", p, Month, func(c *Charge) error {
 		if n := len(r.Accounts); n == 0 || r.Accounts[n-1].Account != c.Account {
 			name, err := s.nameOf(ctx, c.Account, first)

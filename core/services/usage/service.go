@@ -174,6 +174,7 @@ const maxCount = 1 << 44
 func Accept(l *ledger.Ledger, products meter.Products, next metric.Deliver) metric.Deliver {
 	impossible := func(a meter.Amount) bool {
 		p, unit := products.Find(a.Resource.Service, a.Type)
+		// Nodes send only event counts, never time-based usage.
 		return p == nil || unit.Monthly || unit == meter.Hours || a.N <= 0 || a.N > maxCount ||
 			len(a.Resource.ID) > meter.MaxID || iam.CheckAccountID(a.Resource.Account) != nil
 	}

@@ -69,6 +69,7 @@ func (b Body) Encode() []byte {
 		chunk(rest[:n])
 		rest = rest[n:]
 	}
+	// An empty chunk ends the data.
 	chunk(nil)
 	end := b.LineEnd
 	if end == "" {

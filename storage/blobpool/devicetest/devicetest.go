@@ -26,6 +26,7 @@ func Run(t *testing.T, connect func(*testing.T, blobpool.Device) blobpool.Device
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := &fixture{T: t, ctx: t.Context(), dir: t.TempDir()}
+			// A negative Reserve keeps no disk space free.
 			local, err := blobpool.OpenLocal(f.ctx, blob.Options{Dir: f.dir, Device: 7, Reserve: -1})
 			f.want("OpenLocal", err, nil)
 			t.Cleanup(func() { _ = local.Close() })
@@ -53,6 +54,7 @@ func (f *fixture) want(call string, got, want error) {
 func (f *fixture) write(ref blobref.Ref, body []byte) error {
 	ctx, cancel := context.WithCancel(f.ctx)
 	w, err := f.dev.Create(ctx, ref, blobref.BackRef("row"))
+	// The writer must outlive the context of Create.
 	cancel()
 	if err != nil {
 		return err
@@ -186,6 +188,7 @@ func testFragments(f *fixture) {
 		f.Helper()
 		found, err := f.dev.Find(f.ctx, whole)
 		f.want("Find", err, nil)
+		// Digests also fences the device at ring version 5.
 		digests, err := f.dev.Digests(f.ctx, 5)
 		f.want("Digests", err, nil)
 		if len(found) != len(want) || len(digests) != len(want) {

@@ -145,6 +145,7 @@ func (d *Device) call(ctx context.Context, request []byte) (*peer.Decoder, error
 }
 
 func receive(c *peer.Conn, buf []byte) ([]byte, error) {
+	// Expect sets a timeout, and returns the function that clears it.
 	defer c.Expect(diskTimeout)()
 	return c.Receive(buf)
 }
@@ -171,6 +172,7 @@ func (d *Device) stream(ctx context.Context, request []byte, fn func([]byte) err
 	defer d.chunks.Put(buf)
 	for {
 		p, err := receive(c, buf[:])
+		// An empty frame ends the data, and the status follows.
 		if err == nil && len(p) == 0 {
 			_, err = finish(c)
 			return err
@@ -192,6 +194,7 @@ func (d *Device) Delete(ctx context.Context, refs ...blobref.Ref) error {
 
 // DeleteSurplus implements blobpool.Device.
 func (d *Device) DeleteSurplus(ctx context.Context, ringVersion uint64, refs ...blobref.Ref) error {
+	// Version 0 would mean a plain Delete.
 	return d.callFor(ctx, opDelete, max(ringVersion, 1), refs)
 }
 
@@ -240,6 +243,7 @@ func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(b
 
 // Find implements blobpool.Device.
 func (d *Device) Find(ctx context.Context, ref blobref.Ref) (found []blob.Info, err error) {
+	// The flag turns opStat into Find.
 	response, err := d.call(ctx, d.request(opStat, ref).Bool(true))
 	for err == nil && len(response.Rest) > 0 {
 		found = append(found, decodeInfo(response))
@@ -293,6 +297,7 @@ func (d *Device) Open(ctx context.Context, ref blobref.Ref) (blobpool.DeviceRead
 			return nil, err
 		}
 	}
+	// An empty read checks that the replica exists.
 	if _, err := r.WriteRange(ctx, io.Discard, 0, 0); err != nil {
 		return nil, err
 	}
@@ -389,6 +394,7 @@ func (w *writer) Commit(ctx context.Context) (err error) {
 	case !w.streams:
 		_, err = w.d.call(w.ctx, w.request)
 	default:
+		// An empty frame asks the other node to commit.
 		if err = c.Send(nil); err == nil {
 			w.conn = nil
 			_, err = finish(c)

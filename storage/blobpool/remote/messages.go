@@ -127,6 +127,7 @@ func appendRef(m peer.Message, r blobref.Ref) peer.Message {
 func decodeRef(d *peer.Decoder) (r blobref.Ref) {
 	name := d.Bytes()
 	var ok bool
+	// name is the blob ID, followed by the encoded fragment if there is one.
 	if r.Fragment, ok = blobref.DecodeFragment(name[copy(r.ID[:], name):]); !ok {
 		d.Rest, d.Err = nil, errors.New("a reference names an invalid fragment")
 	}
@@ -146,6 +147,7 @@ func decodeInfo(d *peer.Decoder) blob.Info {
 }
 
 func appendDigest(m peer.Message, g blob.Group, d blob.Digest) peer.Message {
+	// Reuse the encoding of a Ref; sum does not refer to a blob.
 	sum := blobref.Ref{ID: d.IDs, Partition: g.Partition, Fragment: g.Fragment, Size: d.Bytes}
 	return appendRef(m, sum).Bool(g.Large).Uint(uint64(d.Blobs))
 }

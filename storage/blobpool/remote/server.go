@@ -74,6 +74,7 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		release = sync.OnceFunc(release)
 		defer release()
 	}
+	// dev is nil if acquire failed, so this covers that case too.
 	if !blobpool.IsLocal(dev) {
 		return nil, fmt.Errorf("device %d is not open on its node", id)
 	}
@@ -81,12 +82,14 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	case opWrite:
 		return s.write(ctx, c, dev, ref, d)
 	case opRead:
+		// An empty frame ends the data. The returned status is sent after it.
 		return status(read(ctx, c, dev, ref, d)), c.Send(nil)
 	case opList:
 		return status(list(ctx, c, dev, d)), c.Send(nil)
 	case opDigests:
 		return status(digests(ctx, c, dev, d.Uint())), c.Send(nil)
 	case opStat:
+		// An optional flag turns opStat into Find.
 		if len(d.Rest) > 0 && d.Bool() {
 			found, err := dev.Find(ctx, ref)
 			m := status(err)
@@ -108,6 +111,7 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		if op == opPrefetch {
 			return status(dev.Prefetch(ctx, refs...)), nil
 		}
+		// For opDelete, ref.Size carries the ring version, or 0 for a plain Delete.
 		if ref.Size != 0 {
 			return status(dev.DeleteSurplus(ctx, uint64(ref.Size), refs...)), nil
 		}
@@ -145,6 +149,7 @@ func (s *server) write(
 			defer s.chunks.Put(buf)
 			p = buf[:]
 		}
+		// Drain the frames even after a refusal, because the caller reads the status only at the end.
 		for more {
 			var err error
 			if p, err = c.Receive(p); err != nil {

@@ -83,7 +83,9 @@ func takeSnapshot(c *peer.Conn, dev blobpool.Device, name string) (string, error
 		return "", err
 	}
 	defer h.Release()
+	// This timeout limits the hold to a minute.
 	defer c.Expect(2 * diskTimeout)()
+	// Confirm the hold, and wait until the caller asks for the snapshot.
 	if err = c.Send(nil); err == nil {
 		_, err = c.Receive(nil)
 	}

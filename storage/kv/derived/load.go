@@ -86,6 +86,7 @@ func (t *Table) Load(ctx context.Context, v kv.View, s Source) error {
 		return err
 	}
 	t.changes.Clear(false)
+	// Clearing spilled hides the entries on disk, and makes the next save replace them.
 	t.spilled, t.bytes, t.index = false, 0, 0
 	t.failure.Store(nil)
 	rows := 0
@@ -105,7 +106,9 @@ func (t *Table) Load(ctx context.Context, v kv.View, s Source) error {
 // Resume is like Load, but reads only the rows that have changed. If it cannot know those rows, it changes nothing and
 // returns kv.ErrCompacted.
 func (t *Table) Resume(ctx context.Context, v kv.View, s Source) error {
+	// unnamed is set by a range deletion whose individual keys are unknown.
 	changed, unnamed := map[string]bool{}, false
+	// Index 0 means that the entries are incomplete.
 	if t.Err() != nil || t.index == 0 || t.Changed(t.index, v.Index(), func(key, end []byte, _ kv.Index) {
 		if s.overlaps(key, end) {
 			changed[string(key)], unnamed = true, unnamed || end != nil
@@ -148,10 +151,12 @@ func (t *Table) Changed(after, upTo kv.Index, f func(key, end []byte, index kv.I
 func (t *Table) Advance(index kv.Index) {
 	t.index = index
 	if t.due() {
+		// After a failure the changes stay in memory, and the next call retries.
 		_ = t.save()
 	}
 }
 
+// due reports whether the unsaved changes are too large, or the entries on disk too many commits behind.
 func (t *Table) due() bool {
 	return t.disk != nil && (t.bytes > t.disk.Limit() || t.spilled && t.index >= t.saved+saveEvery)
 }

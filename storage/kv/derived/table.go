@@ -125,6 +125,7 @@ func (t *Table) Get(key string) []byte {
 func (t *Table) Set(key string, value []byte) {
 	var old []byte
 	var had bool
+	// Once entries are on disk, a deletion must stay in changes as a nil tombstone.
 	if value == nil && !t.spilled {
 		_, old, had = t.changes.Delete(key)
 	} else {
@@ -140,11 +141,13 @@ func (t *Table) Set(key string, value []byte) {
 // and are valid like their values until the next entry. The Table must not be changed meanwhile.
 func (t *Table) Scan(prefix, from string) iter.Seq2[[]byte, []byte] {
 	return func(yield func(rest, value []byte) bool) {
+		// Merge the in-memory changes with the entries on disk. next is "" when no change is left.
 		next, changed := t.changes.first(prefix, prefix+from)
 		var buf []byte
 		more := true
 		yieldChange := func() {
 			buf = append(buf[:0], next[len(prefix):]...)
+			// A nil value is a tombstone, which is skipped.
 			if more = changed == nil || yield(buf, changed); more {
 				next, changed = t.changes.first(prefix, next+"\x00")
 			}

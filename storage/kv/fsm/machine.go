@@ -75,6 +75,7 @@ func (m *Machine) holds(r Reader, b *kv.Batch, c *kv.Cond) (bool, kv.Index, erro
 	m.key = AppendKey(m.key[:0], m.shard, c.Key)
 	stored, closer, err := r.Get(m.key)
 	if errors.Is(err, pebble.ErrNotFound) {
+		// A missing counter counts as zero.
 		return c.Kind == kv.CondAbsent || c.Kind == kv.CondAtMost && atMost(0, b, c), 0, nil
 	}
 	if err != nil {
@@ -96,6 +97,7 @@ func (m *Machine) holds(r Reader, b *kv.Batch, c *kv.Cond) (bool, kv.Index, erro
 		v, err := kv.DecodeCounter(data)
 		return err == nil && atMost(v, b, c), rev, err
 	}
+	// The condition is CondAbsent, and the key exists.
 	return false, rev, nil
 }
 
@@ -140,6 +142,7 @@ func (m *Machine) Apply(w *pebble.Batch, r Reader, b *kv.Batch, position uint64)
 		if position == 0 || !refused(err) {
 			return 0, err
 		}
+		// A refused entry advances the log position but not the commit index.
 		next.Index = m.rec.Index
 		if werr := m.putRecord(w, next); werr != nil {
 			return 0, werr
@@ -219,6 +222,7 @@ func (m *Machine) applyOne(w *pebble.Batch, o *kv.Op, index kv.Index, adds *[]in
 	switch o.Kind {
 	case kv.OpPut:
 		op := w.SetDeferred(PrefixLen+len(o.Key), RevisionLen+len(o.Value))
+		// The append fills the batch's buffer in place.
 		AppendKey(op.Key[:0], m.shard, o.Key)
 		binary.BigEndian.PutUint64(op.Value, uint64(index))
 		copy(op.Value[RevisionLen:], o.Value)

@@ -105,6 +105,7 @@ func testAtomicity(t *testing.T, f *fixture) {
 		b.Delete([]byte("never there"))
 		b.Add([]byte("n"), 3)
 	})
+	// Revision 0 asserts that the key is absent.
 	f.want(1, "old", "", 0)
 	f.want(1, "new", "1", i)
 	if n := f.counter(1, "n"); n != 3 {

@@ -50,7 +50,8 @@ type crashRun struct {
 	stop    chan struct{}
 	wg      sync.WaitGroup
 	acks    atomic.Int64
-	waits   atomic.Int64
+	// waits counts the observations made by readers and watchers.
+	waits atomic.Int64
 }
 
 func crashShard(writer int) kv.Shard { return kv.Shard(writer % 2) }
@@ -171,6 +172,7 @@ func (r *crashRun) running() bool {
 func crashBatch(w int, n uint64, pad int) *kv.Batch {
 	b := &kv.Batch{}
 	for k := range crashKeys {
+		// Even commits alternate between one range deletion and point deletions.
 		switch {
 		case n%2 == 1:
 			b.Put(crashKey(w, k), append(key(n, " "), make([]byte, pad)...))
@@ -260,6 +262,7 @@ func (r *crashRun) read(rng *rand.Rand) {
 			_, err = r.st.Commit(context.Background(), s, b)
 			var ce *kv.ConditionError
 			if errors.As(err, &ce) {
+				// The key exists if IfAbsent failed or IfExists held, which implies an odd commit.
 				if absent == (ce.Cond == 0) {
 					r.parity(w, before, 1)
 				} else {
@@ -383,6 +386,7 @@ func verifyCrash(t *testing.T, st kv.Store, known, tried crashBound) (found [cra
 		}
 		for k := range crashKeys {
 			v, r := f.get(s, string(crashKey(w, k)))
+			// After an even commit all keys must be absent; after an odd one, all must come from that commit.
 			if n%2 == 0 && r != 0 || n%2 == 1 && (r != rev || !strings.HasPrefix(v, fmt.Sprint(n, " "))) {
 				t.Errorf("writer %d is at %d (%d), its key %d at %d holds %.10q: a torn commit", w, n, rev, k, r, v)
 			}

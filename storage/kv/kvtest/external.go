@@ -92,6 +92,7 @@ func (e *External) View(ctx context.Context, s kv.Shard) (kv.View, error) {
 	if err != nil || s == kv.Control {
 		return v, err
 	}
+	// Deferred so that readFails does not count this view as nested in itself.
 	defer e.views.Add(1)
 	return &externalView{v, e, time.Now(), e.readFails()}, nil
 }

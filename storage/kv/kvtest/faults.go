@@ -192,6 +192,7 @@ func readAfterFault(t *testing.T, st kv.Store, known []int64) (failed bool) {
 		v, err := st.Get(ctx, kv.Shard(c), key("n", c))
 		var got int64
 		_, _ = fmt.Sscan(string(v.Data), &got)
+		// The empty cases are the acceptable outcomes.
 		switch {
 		case err == nil && got >= n:
 		case n == 0 && errors.Is(err, kv.ErrNotFound):

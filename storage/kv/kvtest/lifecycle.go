@@ -119,6 +119,7 @@ func testCloseUnderLoad(t *testing.T, f *fixture) {
 	f.reopen()
 	for c := range clients {
 		got, _ := f.get(kv.Shard(c%Shards), string(key("k", c)))
+		// The commit that Close interrupted may also have been applied.
 		if got != fmt.Sprint(acked[c]) && got != fmt.Sprint(acked[c]+1) && acked[c] > 0 {
 			t.Errorf("client %d had %d acknowledged, the metadata store has %q", c, acked[c], got)
 		}

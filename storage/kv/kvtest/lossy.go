@@ -37,6 +37,7 @@ type lossyView struct {
 }
 
 func (v *lossyView) read() bool {
+	// While no failure is armed, left only grows more negative.
 	if v.store.left.Add(-1) == 0 {
 		v.lost.Store(true)
 	}

@@ -60,19 +60,24 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 		_ = pb.Close()
 		return 0, err
 	}
+	// Build the watchers' event first, while the keys of a deleted range still exist.
 	event, err := sh.event(b, bytes.Clone)
 	if err != nil {
 		_ = pb.Close()
 		return 0, err
 	}
+	// The log position is 0, since a standalone store has no Raft log.
 	index, err := sh.mu.machine.Apply(pb, &sh.rows, b, 0)
 	if err != nil {
 		_ = pb.Close()
 		return 0, err
 	}
+	// Record the changed keys for derived tables, and the deleted bytes for compaction.
 	sh.journal(pb, index, b, event)
 	sh.sampleDeletes(b)
+	// Readers that miss a deleted key must wait until this commit is durable.
 	sh.removals.add(b, index, kv.Index(sh.durable.index.Load()))
+	// rows.write invalidates the row cache around the write.
 	if err := sh.rows.write(b, func() error { return sh.st.db.ApplyNoSyncWait(pb, pebble.Sync) }); err != nil {
 		// Pebble accepts every batch that the machine builds. So its state is unknown after an error.
 		return 0, sh.st.guard.Fail("apply", "store", fmt.Errorf("%w: %w", kv.ErrUnknownOutcome, err))
@@ -159,6 +164,7 @@ func (st *pebbleStore) Admit(ctx context.Context, b *kv.Batch) error {
 		}
 		return err
 	}
+	// A full device admits nothing. One that is low on space admits cleanup, and batches entitled to the reserve.
 	full := st.guard.WaitsForSpace()
 	if !full && (!st.space.low.Load() || frees(b) || st.fitsReserve(kv.ReserveOf(ctx), b)) {
 		return nil

@@ -50,6 +50,7 @@ func tableDamage(err error) *pebbledb.DamageError {
 	if info == nil {
 		return nil
 	}
+	// An offset of -1 means that the position in the file is unknown.
 	return &pebbledb.DamageError{Path: info.Path, Offset: -1, Reason: firstLine(info.Details)}
 }
 

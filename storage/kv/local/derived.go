@@ -131,6 +131,7 @@ func (sh *shard) journal(pb *pebble.Batch, index kv.Index, b *kv.Batch, e heldEv
 		addToJournal(pb, index, e.Event)
 		return
 	}
+	// The event was too large to keep, so record the batch's operations, with ranges unexpanded.
 	value := binary.BigEndian.AppendUint64(nil, uint64(index))
 	for _, o := range b.Ops {
 		if o.Kind == kv.OpDeleteRange {
@@ -182,6 +183,7 @@ type derivedDisk struct {
 func (d *derivedDisk) Close()     { d.st.derived.open.CompareAndDelete(d.name, d) }
 func (d *derivedDisk) Limit() int { return d.st.cfg.DerivedBytes }
 
+// stamp encodes index with the build and the settings, so that a table saved under others is not reused.
 func (d *derivedDisk) stamp(index kv.Index) []byte {
 	return fmt.Append(binary.BigEndian.AppendUint64(nil, uint64(index)), d.st.derived.buildID(), " ", d.settings)
 }
@@ -209,6 +211,7 @@ func (d *derivedDisk) get(key []byte) ([]byte, error) {
 	} else if err != nil {
 		return nil, d.st.readError(err)
 	}
+	// An empty value must not be nil, which means absent.
 	return append([]byte{}, value...), closer.Close()
 }
 
@@ -241,6 +244,7 @@ func (d *derivedDisk) Write(changes iter.Seq2[string, []byte], saved kv.Index, r
 		return kv.ErrNoSpace
 	}
 	err := st.Err()
+	// pressure.wait is set during a write stall.
 	if err == nil && st.pressure.wait.Load() != nil {
 		err = derived.ErrBusy
 	} else if err == nil && !st.derived.on.Load() {

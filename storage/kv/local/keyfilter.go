@@ -57,6 +57,7 @@ func (f *keyFilter) lacks(key []byte) bool {
 func (sh *shard) renewFilter() {
 	r := &sh.rows
 	old := r.filter.Load()
+	// Keep the old filter unless it has proved too small, or is complete and at capacity.
 	if sh.id != kv.Control || r.absent.Load() < filterAfter ||
 		old != nil && !old.small.Load() && (!old.ready.Load() || old.keys.Load() < old.capacity()) ||
 		!sh.st.gate.enter() {
@@ -89,6 +90,7 @@ func (sh *shard) addKeys(f *keyFilter) bool {
 	for ; ok && f.keys.Load() < f.capacity()/2 && !sh.st.gate.isShut(); ok = it.Next() {
 		f.add(it.Key())
 	}
+	// ok is still true if the scan stopped before the last key.
 	f.small.Store(ok && len(f.words) < maxFilterWords)
 	return it.Close() == nil && !ok
 }

@@ -23,7 +23,8 @@ const pressurePoll = 20 * time.Millisecond
 // pressure makes commits wait while flushes or compactions are too slow.
 type pressure struct {
 	changed chan struct{} // capacity 1; signals that the pressure may have changed
-	wait    atomic.Pointer[chan struct{}]
+	// wait is nil unless commits are stalled. The channel is closed when the stall ends.
+	wait atomic.Pointer[chan struct{}]
 }
 
 func (p *pressure) init() { p.changed = make(chan struct{}, 1) }

@@ -28,6 +28,7 @@ func (st *pebbleStore) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Valu
 			err = sh.await(ctx, v.Revision)
 		}
 	case errors.Is(err, kv.ErrNotFound):
+		// If an unsynced commit deleted the key, wait: a crash could still bring it back.
 		if pending := sh.removals.newest(key, kv.Index(sh.durable.index.Load())); pending != 0 {
 			if werr := sh.await(ctx, pending); werr != nil {
 				err = werr

@@ -238,6 +238,7 @@ func (st *pebbleStore) copyTo(dir string) (err error) {
 	if err = errors.Join(err, b.Commit(pebble.Sync)); err != nil {
 		return err
 	}
+	// A shard's commit index may have been lost, and new revisions must exceed all existing ones.
 	for s, rev := range highest {
 		if err := fsm.RaiseIndex(db, s, rev); err != nil {
 			return err
@@ -273,6 +274,7 @@ func eachReadable(db *pebble.DB, f func(key, value []byte) error) (lost []physic
 	var from, last []byte
 	for {
 		cause, err := walk(db, from, func(key, value []byte) error {
+			// The first readable key ends the open lost range.
 			if n := len(lost) - 1; n >= 0 && lost[n].upper == nil {
 				lost[n].upper = slices.Clone(key)
 			}
@@ -283,6 +285,7 @@ func eachReadable(db *pebble.DB, f func(key, value []byte) error) (lost []physic
 			return lost, err
 		}
 		if n := len(lost) - 1; n < 0 || lost[n].upper != nil {
+			// The lost range starts just after the last readable key.
 			lost = append(lost, physicalRange{lower: append(slices.Clone(last), 0)})
 		}
 		if from, err = nextReadable(db, max(string(from), string(last)), cause); err != nil {
@@ -355,6 +358,7 @@ func nextReadable(db *pebble.DB, last string, cause error) ([]byte, error) {
 
 // between returns a key in the middle between a and b; nil if they are too close.
 func between(a, b []byte) []byte {
+	// Average the keys as n-byte big-endian numbers.
 	n := max(len(a), len(b)) + 1
 	if n > 64 {
 		n = max(64, prefixLen(a, b)+8)

@@ -56,6 +56,7 @@ func (st *pebbleStore) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, posit
 		sh.journal(pb, index, b, event)
 		sh.sampleDeletes(b)
 	}
+	// pb is applied even after a refusal, because it advances the log position.
 	if err := sh.rows.write(b, func() error { return st.db.Apply(pb, pebble.NoSync) }); err != nil {
 		return 0, st.guard.Fail("apply", "store", err)
 	}
@@ -157,6 +158,7 @@ func (st *pebbleStore) Import(
 	if err := st.Err(); err != nil || position <= sh.mu.machine.Record().Position {
 		return err
 	}
+	// A nil batch invalidates all of the shard's cached rows.
 	if err := errors.Join(sh.rows.write(nil, func() error { return st.db.Ingest(ctx, tables) }), st.Err()); err != nil {
 		return fmt.Errorf("local: import shard %d: %w", s, err)
 	}
@@ -165,6 +167,7 @@ func (st *pebbleStore) Import(
 		return st.guard.Fail("import", "store", err)
 	}
 	sh.mu.machine = m
+	// A lost event makes watchers fail with kv.ErrCompacted.
 	sh.publish(m.Record().Index, heldEvent{lost: true})
 	return nil
 }

@@ -100,6 +100,7 @@ func newRowCache(cacheBytes int64) *rowCache {
 // locate returns the set of a key, and the hash that its row has there.
 func (c *rowCache) locate(key []byte) (*rowSet, uint32) {
 	h := maphash.Bytes(c.seed, key)
+	// Map the hash's upper half onto the sets by multiplication, which avoids a division.
 	return &c.sets[h>>32*uint64(len(c.sets))>>32], uint32(h)
 }
 
@@ -162,6 +163,7 @@ func (r *cachedReader) Get(key []byte) ([]byte, io.Closer, error) {
 		return nil, nil, pebble.ErrNotFound
 	}
 	set, hash := r.cache.locate(key)
+	// An empty cached value means absent, since a stored value always has a revision.
 	if stored, ok := r.lookup(set, key, hash); ok && len(stored) == 0 {
 		return nil, nil, pebble.ErrNotFound
 	} else if ok {

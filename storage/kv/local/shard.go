@@ -20,7 +20,7 @@ type shard struct {
 		machine *fsm.Machine
 	}
 
-	deleted atomic.Uint64 // see reclaim.go
+	deleted atomic.Uint64 // estimated bytes deleted since the last compaction; see reclaim.go
 
 	rows     cachedReader
 	durable  progress

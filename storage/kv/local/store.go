@@ -128,6 +128,7 @@ func (st *pebbleStore) open() error {
 	if err := pebbledb.SyncFiles(cfg.FS, cfg.Dir); err != nil {
 		return err
 	}
+	// The marked file system records what has been synced, so that a loss of durable data is detected.
 	if st.mark, err = pebbledb.OpenMarked(cfg.FS, cfg.Dir,
 		pebbledb.MarkOptions{Copy: true, Logger: st.log}); err != nil {
 		return err

@@ -64,6 +64,7 @@ func (st *pebbleStore) Checkpoint(dir string) error {
 }
 
 func (st *pebbleStore) checkpoint(dir string) error {
+	// Record what is durable now, to verify below that the copy has all of it.
 	durable, err := st.mark.Durable()
 	if err != nil {
 		return err

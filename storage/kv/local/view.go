@@ -27,6 +27,7 @@ type view struct {
 
 // View takes a snapshot and waits until all of it is durable.
 func (st *pebbleStore) View(ctx context.Context, s kv.Shard) (kv.View, error) {
+	// The matching leave is in view.Close, so an open view delays the store's Close.
 	sh, err := st.enter(s)
 	if err != nil {
 		return nil, err
@@ -65,6 +66,7 @@ func (v *view) Get(key []byte) (kv.Value, error) {
 	if v.filter.lacks(stored) {
 		return kv.Value{}, kv.ErrNotFound
 	}
+	// A cached row is valid for the snapshot if it was written no later than v.index.
 	if value, ok := v.rows.unchangedSince(v.index, stored); ok {
 		return value, nil
 	}
@@ -101,7 +103,8 @@ func (v *view) Close() error {
 
 // iterator iterates over the user's keys of a shard.
 type iterator struct {
-	st    *pebbleStore
+	st *pebbleStore
+	// it is nil after Close, or if the iterator could not be opened.
 	it    *pebble.Iterator
 	shard kv.Shard
 	seek  []byte // scratch: a Pebble key
@@ -156,6 +159,7 @@ func (i *iterator) stored() []byte {
 		if i.err == nil {
 			i.err = err
 		}
+		// Return an empty value with revision 0; Close reports the error.
 		v = make([]byte, fsm.RevisionLen)
 	}
 	i.value = v

@@ -55,6 +55,7 @@ func (t *tail) append(index kv.Index, e heldEvent) {
 	e.Index = index
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	// Watchers must not skip an event, so drop all earlier ones too. They then get kv.ErrCompacted.
 	if e.lost {
 		t.mu.floor, t.mu.bytes = index, 0
 		clear(t.mu.events)
@@ -97,6 +98,7 @@ func (sh *shard) event(b *kv.Batch, clone func([]byte) []byte) (heldEvent, error
 	if !sh.tail.on.Load() {
 		return e, nil
 	}
+	// The constants approximate the memory of the event and its slice headers.
 	e.bytes = 64 + b.Len()
 	for i := range b.Ops {
 		switch o := &b.Ops[i]; o.Kind {

@@ -108,6 +108,7 @@ func (sh *shard) commitGroup(group []*request[batch, kv.Index]) {
 			return err
 		}
 		c := changes{tx: tx, values: values, stored: maps.Clone(values), dirty: map[string]bool{}}
+		// logged is set while the shard has a watcher, for which events must be stored.
 		if c.logged, err = tx.trimLog(ctx); err != nil {
 			return err
 		}
@@ -179,6 +180,7 @@ func (c *changes) holds(b *kv.Batch, cond kv.Cond) (bool, error) {
 	case kv.CondValue:
 		return exists && bytes.Equal(v.Data, cond.Value), nil
 	}
+	// The remaining kind is kv.CondAtMost.
 	var delta int64
 	for _, o := range b.Ops {
 		if o.Kind == kv.OpAdd && bytes.Equal(o.Key, cond.Key) {
@@ -254,7 +256,9 @@ func (c *changes) flush(ctx context.Context) error {
 	}
 	rows := make([]row, 0, len(c.dirty))
 	for _, key := range slices.Sorted(maps.Keys(c.dirty)) {
+		// A deleted key yields revision 0, which makes tx.write delete its row.
 		rows = append(rows, row{key: key, Value: c.values[key]})
+		// Count new user keys. Event rows sort below dataClass.
 		if key >= dataClass && c.values[key].Revision != 0 && c.stored[key].Revision == 0 {
 			c.tx.keys++
 		}

@@ -94,8 +94,11 @@ func (s *Store) checkShards(ctx context.Context, heads []kv.Value) (partial erro
 		sh, keys := &s.shards[i], keyCount(heads[i].Data)
 		switch verdict := sh.counted.Load(); {
 		case tails[i].Revision == 0:
+			// A nil pointer forces a new count.
 			sh.counted.Store(nil)
 			err = sh.lacksRows("has no last row")
+		// The shard is known to be complete, is empty, or is too large to count. A pointer to a nil error marks it as
+		// passed.
 		case verdict != nil && *verdict == nil, keys == 0, keys > maxCounted:
 			sh.counted.Store(new(error))
 		case budget > 0:
@@ -146,6 +149,7 @@ func recountShard(ctx context.Context, tx *transaction) error {
 	}
 	tx.setHead(head[0].Value)
 	const keys = "k >= ? AND k < ?"
+	// Probe for a key past the first maxCounted, to avoid counting a huge shard.
 	beyond, err := tx.query(ctx, 0, keys+" ORDER BY k LIMIT ?, 1", []byte(dataClass), []byte(dataEnd), maxCounted)
 	tx.keys = uncounted
 	if err == nil && len(beyond) == 0 {

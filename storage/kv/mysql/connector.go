@@ -48,6 +48,7 @@ func (d *dialer) pool(address string, lifetime time.Duration) *sql.DB {
 	db := sql.OpenDB(connector{d, address, lifetime})
 	db.SetMaxOpenConns(d.connections)
 	db.SetMaxIdleConns(d.connections)
+	// Close idle connections before the server's wait_timeout does.
 	db.SetConnMaxIdleTime(lifetime * 3 / 4)
 	return db
 }

@@ -60,6 +60,7 @@ func (tx *transaction) trimLog(ctx context.Context) (leased bool, err error) {
 		}
 		return true, err
 	}
+	// The lease has expired. [eventClass, dataClass) is the whole event log.
 	more, err := tx.deleteSome(ctx, eventClass, dataClass)
 	if !more {
 		tx.leaseEnd = 0
@@ -74,6 +75,7 @@ func (s *Store) trimIdleLog(ctx context.Context, heads []kv.Value) error {
 			continue
 		}
 		return s.shards[i].transact(ctx, writing, func(ctx context.Context, tx *transaction) error {
+			// Without keys, read and write access only the shard's head row.
 			if _, err := tx.read(ctx); err != nil {
 				return err
 			}
@@ -124,6 +126,7 @@ func (c *changes) keysIn(ctx context.Context, from, to string) (keys [][]byte, e
 		}
 	}
 	for {
+		// A value limit of 0 fetches only the keys.
 		rows, err := c.tx.query(ctx, 0, "k >= ? AND k < ? ORDER BY k LIMIT ?", []byte(from), []byte(to), statementRows)
 		for _, r := range rows {
 			from = r.key + "\x00"

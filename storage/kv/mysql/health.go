@@ -128,6 +128,7 @@ func (s *Store) Health(ctx context.Context) error {
 	})
 	if errors.Is(err, ErrUnsafe) || errors.Is(err, ErrReadOnly) {
 		for i := range s.shards {
+			// Make the shard's next transaction check the settings again.
 			s.shards[i].checkedAt.Store(nil)
 		}
 	}
@@ -147,6 +148,7 @@ func (s *Store) Health(ctx context.Context) error {
 func (s *Store) withConn(ctx context.Context, f func(context.Context, *sql.Conn) error) error {
 	return s.withTimeout(ctx, func(ctx context.Context) (err error) {
 		connected := false
+		// attempt moves on to the next endpoint if the current one is unreachable.
 		for range s.endpoints {
 			err = s.attempt(ctx, func(ctx context.Context, e endpoint) error {
 				conn, err := e.pool.Conn(ctx)

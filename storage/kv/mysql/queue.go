@@ -88,6 +88,7 @@ func (q *queue[In, Out]) take() (group []*request[In, Out]) {
 		}
 		q.waiting[0], q.waiting = nil, q.waiting[1:]
 		switch {
+		// The caller has given up, so drop the request.
 		case r.claimed.Swap(true):
 		case time.Since(r.arrived) > q.store.timeout:
 			r.err = fmt.Errorf("%w: earlier requests have taken more than %v", ErrUnreachable, q.store.timeout)

@@ -58,6 +58,7 @@ func (sh *shard) readGroup(group []*request[string, readResult]) {
 			continue
 		}
 		r.out = (readResult{values[r.in], head})
+		// Some requests asked for the same key.
 		if len(keys) < len(group) {
 			r.out.Data = bytes.Clone(r.out.Data) // each caller owns its data
 		}

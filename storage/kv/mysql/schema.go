@@ -64,6 +64,7 @@ func (s *Store) createHeads(ctx context.Context, count int) error {
 		case err != nil && used:
 			return fmt.Errorf("%w, although the database has been used", err)
 		case err != nil && i < count:
+			// Five arguments per shard: for its head row, and for its tail, the sentinel row that sorts last.
 			args = append(args, i, []byte(headKey), []byte(s.identity), i, []byte(tailKey))
 		}
 	}

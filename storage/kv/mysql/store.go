@@ -165,6 +165,7 @@ func (sh *shard) retry(ctx context.Context, try func(context.Context, endpoint) 
 				sh.failingSince.Store(nil)
 				return nil
 			}
+			// The next attempt may reach another server, so check the settings again.
 			sh.checkedAt.Store(nil)
 			if !errors.Is(err, ErrPartial) && ctx.Err() == nil {
 				sh.counted.Store(nil) // the database may come back from a dump

@@ -45,6 +45,7 @@ func (s *Store) Heads(ctx context.Context) ([]kv.Index, error) {
 }
 
 func (s *Store) checkedHeads(ctx context.Context) ([]kv.Value, error) {
+	// Record the highest index seen for each shard before the query. A lower head means lost commits.
 	floors := make([]kv.Index, len(s.shards))
 	for i := range floors {
 		floors[i] = kv.Index(s.shards[i].seen.Load())

@@ -69,6 +69,7 @@ func (sh *shard) begin(ctx context.Context, pool *sql.DB, m mode) (*transaction,
 		return nil, err
 	}
 	tx := &transaction{shard: sh, conn: conn, mode: m, floor: kv.Index(sh.seen.Load())}
+	// A plain read needs an explicit transaction only if it will write a fence row.
 	if tx.begun = m != reading || sh.store.dialer.fence; tx.begun {
 		err = tx.exec(ctx, "BEGIN")
 	}
@@ -154,6 +155,7 @@ func (tx *transaction) read(ctx context.Context, keys ...string) (map[string]kv.
 	values := make(map[string]kv.Value, len(keys))
 	chunks := slices.Collect(slices.Chunk(keys, statementRows))
 	if len(chunks) == 0 {
+		// Even without keys, run one query for the head and the tail.
 		chunks = [][]string{nil}
 	}
 	for i := 0; i < len(chunks); i++ {
@@ -176,6 +178,7 @@ func (tx *transaction) read(ctx context.Context, keys ...string) (map[string]kv.
 			case len(chunk) == 1:
 				return nil, errOversized
 			default:
+				// The value exceeded its share of the result, so fetch it in a query of its own.
 				chunks = append(chunks, []string{r.key})
 			}
 		}
@@ -208,6 +211,7 @@ func (tx *transaction) headRow() row {
 
 // write stores the head and rows, and deletes the rows with revision 0. The keys must be distinct.
 func (tx *transaction) write(ctx context.Context, rows []row) error {
+	// puts[0] is reserved for the head, whose key count depends on the deletes.
 	puts := make([]row, 1, len(rows)+1)
 	var deletes []string
 	for _, r := range rows {

@@ -27,6 +27,7 @@ func (s *Store) View(ctx context.Context, n kv.Shard) (kv.View, error) {
 		if tx, err = sh.begin(ctx, e.viewPool, viewing); err != nil {
 			return err
 		}
+		// Reading the shard's head row establishes the snapshot and sets tx.head.
 		if _, err = tx.read(ctx); err != nil {
 			discard(tx.conn)
 		}
@@ -196,6 +197,7 @@ func (tx *transaction) page(ctx context.Context, from, to string, limit int, bac
 	if backward {
 		order = "k DESC"
 	}
+	// Each row gets an equal share of resultBytes. If the first row exceeds it, retry with fewer rows.
 	for ; limit > 0; limit /= 2 {
 		rows, err = tx.query(ctx, resultBytes/limit, "k >= ? AND k < ? ORDER BY "+order+" LIMIT ?",
 			[]byte(from), []byte(to), limit)

@@ -47,6 +47,7 @@ func (sh *shard) lease(ctx context.Context, from kv.Index) (available bool, err 
 			return err
 		}
 		available, tx.leaseEnd = from == tx.head || len(values) > 0, now+int64(leaseDuration/time.Second)
+		// Rewrite only the shard's head row, which holds leaseEnd.
 		return tx.write(ctx, nil)
 	})
 	return available, err
@@ -78,6 +79,7 @@ func (w *watcher) renew() {
 }
 
 func (w *watcher) Next(ctx context.Context) (event kv.Event, err error) {
+	// A newline ends an event's JSON.
 	for !bytes.HasSuffix(w.data, []byte("\n")) {
 		switch {
 		case w.open.Err() != nil:
@@ -116,6 +118,7 @@ func (w *watcher) poll(ctx context.Context) error {
 	case len(rows) > 0:
 		w.ahead = rows
 		return nil
+	// The commit exists, but its event does not.
 	case head >= w.next:
 		return kv.ErrCompacted
 	}

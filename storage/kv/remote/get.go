@@ -72,6 +72,7 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 	if err := st.check(ctx, s); err != nil {
 		return kv.Value{}, err
 	}
+	// A follower maintains this node's partial copy of the control shard.
 	if f := st.follower(s); f != nil {
 		return f.get(ctx, key)
 	}

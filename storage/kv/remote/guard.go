@@ -42,6 +42,7 @@ func (sv *server) authorizeBatch(ctx context.Context, c *peer.Conn, s kv.Shard, 
 // refusal returns the response to opCommit for an error of authorizeBatch.
 func refusal(err error) peer.Message {
 	if failed, ok := errors.AsType[*kv.ConditionError](err); ok {
+		// Index 0 signals a failed condition, whose position follows.
 		return success().Uint(0, uint64(failed.Cond))
 	}
 	return orFailure(nil, err)
@@ -74,6 +75,7 @@ var errProtected = errors.New(
 // isProtected reports whether an operation changes a protected row.
 func (sv *server) isProtected(op kv.Op) bool {
 	return slices.ContainsFunc(sv.Protected, func(prefix string) bool {
+		// A range deletion that starts before the prefix may extend into it.
 		return strings.HasPrefix(string(op.Key), prefix) ||
 			op.Kind == kv.OpDeleteRange && string(op.Key) < prefix && (len(op.Value) == 0 || prefix < string(op.Value))
 	})

@@ -113,6 +113,7 @@ func (j *joiner) joinable(all []*member) int {
 	const tested kv.OpKind = 0
 	uses, size, ok := map[string]use{}, 0, len(all) > 1
 	note := func(key []byte, now use) {
+		// A key that one member uses twice is treated as a put, which no other member may share.
 		if before, used := uses[string(key)]; used && before.member == now.member {
 			now.kind = kv.OpPut
 		} else if used {
@@ -169,6 +170,7 @@ func (j *joiner) commitGroup(group []*member) {
 		reserve = min(reserve, m.reserve)
 	}
 	result, err := j.commit(join(group), reserve)
+	// common means that the outcome applies to all members, so separate commits would be useless or unsafe.
 	common := err == nil || len(group) == 1 || errors.Is(err, kv.ErrUnknownOutcome) ||
 		errors.Is(markRetryable(err), errTryAnother)
 	var single sync.WaitGroup

@@ -59,6 +59,7 @@ func request(op uint64, s kv.Shard) peer.Message {
 	return make(peer.Message, 0, 128).Uint(op, uint64(s))
 }
 
+// success starts a response with status 0.
 func success() peer.Message { return make(peer.Message, 1, 64) }
 
 // orFailure returns m, or the response for err if err is not nil.

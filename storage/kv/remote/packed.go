@@ -44,6 +44,7 @@ func (p *packer) append(m peer.Message, s kv.Shard, e kv.Event) peer.Message {
 		return m
 	}
 	//lint:ignore SA1019 S2 is the format between nodes
+	// Compress into m's spare capacity, then copy the result for the cache.
 	packed := append([]byte(nil), s2.Encode(m[len(m):cap(m)], m[at:])...)
 	p.kept[id], p.order, p.size = packed, append(p.order, id), p.size+len(packed)
 	for p.size > keptPacked {

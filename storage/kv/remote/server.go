@@ -161,6 +161,7 @@ func (sv *server) commit(ctx context.Context, c *peer.Conn, s kv.Shard, b *kv.Ba
 		res, err = sv.store.Commit(ctx, s, b)
 	}
 	if failed, ok := errors.AsType[*kv.ConditionError](err); ok {
+		// Index 0 signals a failed condition, whose position follows.
 		return success().Uint(0, uint64(failed.Cond)), nil
 	}
 	// ErrUnknownOutcome comes first in statuses, so it takes precedence over errTryAnother.
@@ -186,6 +187,7 @@ func (sv *server) events(
 	defer cancel()
 	var events []kv.Event
 	size := 0
+	// Wait for the first event, then take those already committed, up to a page.
 	for wait > 0 && (size == 0 || after < sv.store.Index(s) && size < pageLen) {
 		var e kv.Event
 		if e, err = w.Next(waiting); err != nil {
@@ -205,6 +207,7 @@ func (sv *server) events(
 	}
 	m := sv.appendNews(success(), 0)
 	if pack {
+		// This is only an estimate of the compressed size, for the buffer.
 		size /= 4
 	}
 	m = append(c.ResponseBuffer(len(m)+size), m...)
@@ -230,6 +233,7 @@ func (sv *server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, e
 		return orFailure(nil, markRetryable(err)), nil
 	}
 	defer v.Close()
+	// Expect sets a timeout on the connection, and the deferred call clears it.
 	defer c.Expect(maxViewAge)()
 	v = sv.authorizedView(ctx, c, s, v)
 	for response := success().Uint(uint64(v.Index())); ; {
@@ -277,6 +281,7 @@ func page(v kv.View, s scan) (peer.Message, error) {
 		m = m.Bytes(it.Key()).Uint(uint64(it.Revision())).Bytes(it.Value())
 	}
 	if !ok {
+		// An empty key tells the client that the scan has reached its bound.
 		m = m.Bytes(nil)
 	}
 	return m, it.Close()

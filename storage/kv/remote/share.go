@@ -48,6 +48,7 @@ type listing struct {
 // FollowShare makes the watchers of the control shard get only this node's share; see kv.Share. All servers must have
 // a Router. Call it once, before the first Watch.
 func (st *Store) FollowShare(rules share.Rules) {
+	// A floor of 1 keeps the empty copy from serving stale reads.
 	f := &follower{
 		Rules: rules, st: st, copy: share.NewCopy(rules), awaited: make(chan struct{}, 1),
 		stopped: make(chan struct{}), floor: 1, interrupt: func() {}, syncing: make(chan struct{}, 1),
@@ -152,6 +153,7 @@ func (f *follower) fetch(ctx context.Context, server string, op uint64, fields .
 	} else if !errors.Is(err, kv.ErrTooLarge) {
 		return delta, err
 	}
+	// The delta does not fit in one frame, so stream it over a dedicated connection.
 	c, err := f.st.cfg.Node.Open(ctx, server, method, request(op, kv.Control).Uint(fields...))
 	if err != nil {
 		return delta, fmt.Errorf("%w: %v", errTryAnother, err)
@@ -159,6 +161,7 @@ func (f *follower) fetch(ctx context.Context, server string, op uint64, fields .
 	for {
 		received := c.Expect(timeout)
 		d, err := decodeResponse(c.Receive(nil))
+		// The timeout has fired.
 		if !received() {
 			err = errTryAnother
 		}
@@ -194,6 +197,7 @@ func (f *follower) Sync(ctx context.Context) (kv.Index, error) {
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
+	// No sync that started after this call has finished, so run one.
 	if f.ended <= before {
 		number := f.begun.Add(1)
 		err := f.sync(ctx)
@@ -228,6 +232,7 @@ func (f *follower) sync(ctx context.Context) error {
 		} else if unchanged {
 			f.copy.Advance(token, index)
 		}
+		// The first response fixes the target, so that later commits cannot prolong the wait.
 		if target = cmp.Or(target, index); f.Index() >= target {
 			return nil
 		}
@@ -334,6 +339,7 @@ func (sv *server) serveShare(ctx context.Context, c *peer.Conn, op uint64, d *pe
 	}
 	frameLen, send := pageLen, c.Send
 	if single {
+		// A multiplexed call has one response frame. ErrTooLarge makes the client ask again for a stream.
 		frameLen, send = maxMultiplexedLen, func([]byte) error { return kv.ErrTooLarge }
 	}
 	m, err := sendDelta(send, frameLen, &delta)
@@ -354,6 +360,7 @@ func sendDelta(send func([]byte) error, frameLen int, delta *share.Delta) (peer.
 			if err := send(m); err != nil {
 				return nil, err
 			}
+			// Keep the leading status byte.
 			m = m[:1]
 		}
 	}

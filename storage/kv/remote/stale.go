@@ -80,6 +80,7 @@ func (f *follower) get(ctx context.Context, key []byte) (kv.Value, error) {
 		if _, err := f.Sync(ctx); err != nil {
 			return kv.Value{}, err
 		}
+		// A miss is conclusive only under this node's own prefixes, whose rows are all in the copy.
 		if v, err := f.copy.Get(key); err == nil || f.Own(f.Node(), key) != nil {
 			return kv.Value{Data: bytes.Clone(v.Data), Revision: v.Revision}, err
 		}

@@ -155,6 +155,7 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 	if err := kv.CheckCommit(ctx, b); err != nil {
 		return res, err
 	}
+	// A node with a share merges its control shard commits, except heartbeats.
 	if f := st.follower(s); f != nil && !isHeartbeat(b, st.cfg.Heartbeats) && st.check(ctx, s) == nil {
 		return f.commits.Commit(ctx, b)
 	}
@@ -166,6 +167,7 @@ func (st *Store) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 	full := map[string]bool{}
 	err = st.retry(ctx, s, func(ctx context.Context, server string) error {
 		response, err := st.call(ctx, server, m)
+		// Unless the call was rejected or never sent, the server may have applied the batch.
 		if _, refused := errors.AsType[peer.RemoteError](err); err != nil && !refused &&
 			!errors.Is(err, peer.ErrUnreachable) {
 			return fmt.Errorf("%w: shard %d: %w", kv.ErrUnknownOutcome, s, err)
@@ -181,6 +183,7 @@ func (st *Store) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 		switch {
 		case d.Err != nil || index == 0 && cond >= uint64(len(b.Conds)):
 			return fmt.Errorf("%w: shard %d: %w", kv.ErrUnknownOutcome, s, peer.ErrMalformed)
+		// Index 0 means that the condition at position cond failed.
 		case index == 0:
 			st.conflicts.Add(1)
 			return &kv.ConditionError{Cond: int(cond), Kind: b.Conds[cond].Kind, Key: b.Conds[cond].Key}

@@ -54,6 +54,7 @@ func (st *Store) view(ctx context.Context, s kv.Shard) (*view, error) {
 		return nil, err
 	}
 	if f := st.follower(s); f != nil {
+		// Later stale reads from the local copy must not be older than this view.
 		f.observe(v.index)
 	}
 	st.views.Add(1)
@@ -61,6 +62,7 @@ func (st *Store) view(ctx context.Context, s kv.Shard) (*view, error) {
 }
 
 func (v *view) open(ctx context.Context, server string, s kv.Shard) (err error) {
+	// A node that follows a share (see kv.Share) uses the multiplexed connection.
 	if v.st.share.Load() != nil {
 		d, err := decodeResponse(v.st.call(ctx, server, request(opOpen, s)))
 		if err != nil {
@@ -148,10 +150,12 @@ func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
 func (v *view) Close() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	// The view is already closed, or was never opened.
 	if v.cancel == nil {
 		return nil
 	}
 	failed := v.err
+	// An empty frame closes the view on the server.
 	if _, err := v.exchange(nil); err == nil && v.conn != nil {
 		v.conn.Release()
 	}
@@ -182,6 +186,7 @@ type iterator struct {
 // fetch replaces the page by the one that begins or ends at a key.
 func (it *iterator) fetch(from []byte, backward bool) bool {
 	s := scan{ScanOptions: it.bounds, from: bytes.Clone(from), backward: backward, rows: firstRows}
+	// Continuing from the page's edge is a sequential scan, so fetch a larger page.
 	if it.fetched && len(from) > 0 && (bytes.Equal(from, it.upper) || bytes.Equal(from, it.lower)) {
 		s.rows = uint64(min(max(4*len(it.rows), firstRows), mostRows))
 	}
@@ -214,6 +219,7 @@ func (it *iterator) search(key []byte) int {
 }
 
 func (it *iterator) SeekGE(key []byte) bool {
+	// has reports whether the current page can serve the seek.
 	has := it.fetched && bytes.Compare(it.lower, key) <= 0 && (len(it.upper) == 0 || it.search(key) < len(it.rows))
 	if it.err != nil || !has && !it.fetch(key, false) {
 		return false

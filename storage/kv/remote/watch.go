@@ -89,6 +89,7 @@ func (f *feed) lookup(after kv.Index) (events []kv.Event, dropped bool, grown <-
 func (f *feed) add(events []kv.Event) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	// Drop the kept responses if the new events do not directly follow them.
 	if n := len(f.responses); n > 0 && f.responses[n-1][len(f.responses[n-1])-1].Index+1 != events[0].Index {
 		f.responses = nil
 	}
@@ -103,6 +104,7 @@ func (f *feed) add(events []kv.Event) {
 func (f *feed) next(ctx context.Context, after kv.Index) ([]kv.Event, error) {
 	events, dropped, grown := f.lookup(after)
 	switch {
+	// This watcher is behind the feed's buffer, so it fetches its own events.
 	case dropped:
 		return f.call(ctx, after, f.st.cfg.Timeout/2)
 	case len(events) > 0:
@@ -151,6 +153,7 @@ func (st *Store) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watch
 	if f := st.follower(s); f != nil {
 		return f.copy.Watch(st.lifetime, from, true)
 	}
+	// A wait of 0 only checks that from can be watched.
 	if _, err := st.feeds[s].call(ctx, from, 0); err != nil {
 		return nil, err
 	}

@@ -86,6 +86,7 @@ func (g *group) propose(ctx context.Context, c command) outcome {
 	if errors.Is(err, errNotLeader) || errors.Is(err, peer.ErrUnreachable) {
 		return outcome{err: errNotLeader}
 	}
+	// After any other error the entry may still commit, so wait for its outcome.
 	select {
 	case o := <-p.done:
 		return o
@@ -133,6 +134,7 @@ func (g *group) forward(ctx context.Context, leader string, c command) error {
 	case refused:
 		return errNotLeader
 	}
+	// Pass the leader's commit index to Raft, so that this replica applies the entry without delay.
 	g.learn(&readPoint{term: c.term, position: position, leader: leader})
 	return nil
 }
@@ -147,6 +149,7 @@ func (g *group) servePropose(ctx context.Context, d *peer.Decoder) ([]byte, erro
 	err := g.append(ctx, term, data)
 	position := g.raft.CommitIndex()
 	if err != nil || !g.leads(term) {
+		// 0 gives the caller no commit index to act on.
 		position = 0
 	}
 	return peer.Message{}.Bool(errors.Is(err, errNotLeader)).Uint(position), nil

@@ -51,6 +51,7 @@ func (g *group) electionTimeout(leader string) time.Duration {
 // heartbeat timeout is shortened.
 func (g *group) checkLeader() {
 	c := g.raft.ReloadableConfig()
+	// Shorten the timeout by a nanosecond, then restore it.
 	for _, c.HeartbeatTimeout = range []time.Duration{g.st.cfg.Election - 1, g.st.cfg.Election} {
 		_ = g.raft.ReloadConfig(c) // both timeouts are valid
 	}

@@ -89,6 +89,7 @@ func openGroup(st *Store, s kv.Shard) (*group, error) {
 	}
 	g.raft.RegisterObserver(raft.NewObserver(nil, false, g.observe))
 	close(g.started)
+	// A sole voter need not wait for an election timeout.
 	if voters := g.voters(); len(voters) == 1 && voters[0] == st.id {
 		g.checkLeader()
 	}
@@ -102,6 +103,7 @@ func (g *group) run() {
 		var again <-chan time.Time
 		if term := g.raft.CurrentTerm(); g.leads(term) {
 			pause := peer.UntilTick(g.st.cfg.Election)
+			// Run again soon if the term's first command has not committed, or a membership change was just made.
 			if l := g.leadership(term); !g.begin(l) || g.reconfigure(l) {
 				pause = retryPause
 			}

@@ -46,6 +46,7 @@ func (g *group) heartbeat(to string, term uint64) (taken bool, err error) {
 	at := b.count
 	b.count, b.fields = at+1, b.fields.Uint(uint64(g.shard), term)
 	all.mu.Unlock()
+	// The first caller waits for the beat and sends the batch for all.
 	if at == 0 {
 		g.sendHeartbeats(to, b)
 	}
@@ -88,6 +89,7 @@ func (g *group) exchange(ctx context.Context, to string, b *heartbeatBatch) {
 		d.Rest = d.Rest[b.count:]
 		b.committed, b.terms = decodePositions(d), decodePositions(d)
 	}
+	// st.groups must not be read before Open has filled it.
 	select {
 	case <-g.st.opened:
 	default:

@@ -90,6 +90,7 @@ const clockStep = 5 * time.Millisecond
 // case no time is left.
 func remaining(t time.Time) time.Duration {
 	now := time.Now()
+	// Round(0) strips the monotonic reading.
 	return remainingByBothClocks(t.Sub(now), t.Round(0).Sub(now))
 }
 
@@ -215,6 +216,7 @@ func (l *leadership) recordTerm(id string, at time.Time) {
 	if len(voters) == 0 {
 		return
 	}
+	// With the newest first, the middle voter has the latest time that a majority has reached.
 	slices.SortFunc(voters, func(a, b string) int { return l.termConfirmed[b].Compare(l.termConfirmed[a]) })
 	if t := l.termConfirmed[voters[len(voters)/2]]; t.After(*l.confirmed.Load()) && l.g.leads(l.term) {
 		l.confirmed.Store(&t)
@@ -252,6 +254,7 @@ func (l *leadership) beginWrite() {
 			ctx, cancel := context.WithDeadline(context.Background(), until)
 			defer cancel()
 			if l.g.call(ctx, follower, l.g.request(opRevoke)).Err != nil {
+				// The revocation failed, so wait for the lease to expire.
 				<-ctx.Done()
 			}
 		})

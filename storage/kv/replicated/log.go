@@ -62,6 +62,7 @@ type logStore struct {
 	st       *Store
 	shard    kv.Shard
 	snapshot atomic.Pointer[raft.SnapshotMeta] // its Index is 0 if there is none
+	// cutting serializes the recording of snapshots.
 	cutting  contextMutex
 	cache    [cachedEntries]atomic.Pointer[raft.Log]
 	voteTerm []byte // held back until the candidate is set, so that both are written together
@@ -135,6 +136,7 @@ func (l *logStore) read(ctx context.Context, index uint64) (*raft.Log, error) {
 		v, err = r.Get(entryKey(index))
 	}
 	d := peer.Decoder{Rest: v.Data}
+	// A full piece is always followed by another, possibly empty.
 	for n := 1; len(v.Data) == pieceLen; n++ {
 		v, err = r.Get(pieceKey(index, n))
 		d.Rest = append(d.Rest, v.Data...)

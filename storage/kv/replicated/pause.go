@@ -39,6 +39,7 @@ func (st *Store) tryPause(ctx context.Context, f func() error) (still bool, err 
 	st.pauseLeaders(most)
 	defer st.pauseLeaders(0)
 	var before []kv.Index
+	// called means that f has run since the indexes last changed.
 	for called := false; ; {
 		now, err := st.indexes(ctx)
 		if still = slices.Equal(now, before); err != nil || still && called {

@@ -97,6 +97,7 @@ func (g *group) readPoint(ctx context.Context) (*readPoint, error) {
 		return nil, err
 	}
 	defer r.requesting.unlock()
+	// Reuse the last result if its request began after this call, or its lease still holds.
 	if p := r.last.Load(); p != nil && p.round > before || r.leased(p) {
 		return p, nil
 	}
@@ -136,6 +137,7 @@ func (g *group) requestReadPoint(ctx context.Context) (*readPoint, error) {
 			groups[i].learn(p)
 		}
 	}
+	// The loop stored no point for this shard: the call failed or the node does not lead it.
 	if g.reading.last.Load() != points[0] {
 		return nil, errNotLeader
 	}

@@ -108,6 +108,7 @@ func Refill(ctx context.Context, cfg Config, d Damage, others []string) error {
 		}
 	}
 	for s := range kv.Shard(cfg.State.Shards()) {
+		// Raft is not running yet, so a stub Store suffices to read the log.
 		l, err := openLog(&Store{cfg: cfg, lifetime: ctx}, s)
 		if err == nil {
 			err = r.retry(ctx, fmt.Sprint("shard ", s), func() error { return r.reachSnapshot(ctx, l) })
@@ -150,6 +151,7 @@ func copyShard(ctx context.Context, to, from *local.Store, s kv.Shard) error {
 // behind that snapshot, the log supplies the entries in between, which are committed.
 func (r *refill) reachSnapshot(ctx context.Context, l *logStore) error {
 	last := l.snapshot.Load().Index
+	// behind is the error if no node could supply a state as recent as the snapshot.
 	behind := r.fetch(ctx, l.shard, last)
 	if behind == nil {
 		return nil
@@ -271,6 +273,7 @@ func latestTerm(reports map[string][]replicaReport, s kv.Shard) (term uint64, er
 		}
 		term = max(term, all[s].Term)
 	}
+	// A node that is itself being refilled reports term 0, and does not count.
 	unheard := slices.DeleteFunc(slices.Clone(newest.Voters), func(id string) bool {
 		return reports[id] != nil && reports[id][s].Term > 0
 	})

@@ -88,6 +88,7 @@ func (st *Store) trimLogs() {
 			p, last := &plans[s], g.raft.LastIndex()
 			p.own = min(g.log.snapshot.Load().Index, last-min(last, st.cfg.Kept))
 			p.needed = p.own
+			// p.first is from the previous round. There is too little to trim.
 			if p.own < p.first+step {
 				continue
 			}
@@ -135,9 +136,12 @@ func (g *group) firstNeeded(first, own uint64) uint64 {
 			from = m.needs[g.shard]
 		}
 		switch silent := time.Since(m.seen); {
+		// The node needs nothing more, or has been silent too long to wait for.
 		case from >= needed || silent > cfg.KeptTime:
+		// The node counts as responsive.
 		case silent < 3*cfg.Timeout:
 			needed = max(from, first)
+		// The node is unreachable. Keep its entries while they are all present and within the size limit.
 		case from >= first && g.log.size(from, own) <= max(cfg.KeptBytes, cfg.State.Size(g.shard, nil, nil)):
 			needed = from
 		}

@@ -44,6 +44,7 @@ func (st *Store) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	case opDigest:
 		return g.serveDigest(ctx, proposalID{d.Uint(), d.Uint()})
 	case opRevoke:
+		// Changing the counter invalidates this node's read lease.
 		g.reading.revoked.Add(1)
 		return nil, nil
 	case opProgress:
@@ -110,6 +111,7 @@ func (g *group) serveJSON(d *peer.Decoder, req any) ([]byte, error) {
 		return nil, err
 	}
 	if r, ok := resp.(*raft.RequestPreVoteResponse); ok && r.Granted {
+		// grants may withhold the pre-vote to avoid a split vote.
 		r.Granted = g.grants(req.(*raft.RequestPreVoteRequest))
 	}
 	return json.Marshal(resp)
@@ -143,6 +145,7 @@ func (g *group) serveAppend(leader string, d *peer.Decoder) ([]byte, error) {
 			return nil, err
 		}
 		resp = r.(*raft.AppendEntriesResponse)
+		// A commit index learned earlier may refer to the entries that have just arrived.
 		g.deliverCommit()
 		g.appended.notify()
 	}

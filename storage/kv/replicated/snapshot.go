@@ -32,6 +32,7 @@ func Bootstrap(ctx context.Context, state, log *local.Store, id string) error {
 		index := state.Position(s) + 2 // the Raft library would send entry 1 without checking what came before
 		text, err := json.Marshal(snapshotMeta(index, 1, alone, index))
 		if err == nil {
+			// A nil batch only advances the state's log position.
 			_, err = state.Apply(ctx, s, nil, index)
 		}
 		if err == nil {
@@ -152,6 +153,7 @@ func (g *group) sendSnapshot(c *peer.Conn, to string, index uint64) error {
 	if has := (&peer.Decoder{Rest: ready}).Bool(); err != nil || has {
 		return err
 	}
+	// Keep the log from being trimmed while the snapshot is sent.
 	g.st.followers.await(to)
 	if index != g.log.snapshot.Load().Index {
 		return errOldSnapshot // the entries after it may have been removed while the node was unreachable

@@ -91,6 +91,7 @@ func (st *Store) report() []replicaReport {
 			r.State = ReplicaUnreachable
 		case g.stalled():
 			r.State = ReplicaStalled
+		// importing is a channel used as a mutex, held while a snapshot arrives.
 		case len(g.importing) > 0 || r.Applied == 0:
 			r.State = ReplicaCatchingUp
 		}

@@ -81,20 +81,24 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 func (t transport) AppendEntries(
 	id raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
+	// The library may call this before raft.NewRaft has returned.
 	<-t.started
 	l := t.leadership(req.Term)
 	if !isHeartbeat(req) {
+		// knows means that req has no entries and the follower already has its commit index.
 		if !t.stalled() && t.knows(string(id), req) {
 			// Skip the RPC. This is safe, because a response without entries cannot advance the commit index.
 			*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
 			return nil
 		}
+		// Nothing may commit while an earlier leader could still serve reads under its lease.
 		l.awaitOldLeases()
 		return t.retry(id, req.Term, func() error { return t.sendEntries(string(id), req, resp) })
 	}
 	if t.stalled() {
 		return errStalled // so the others elect a leader that can write
 	}
+	// Heartbeats of all shards are batched. One that is not taken is sent by itself below.
 	if taken, err := t.heartbeat(string(id), req.Term); taken || err != nil {
 		*resp = raft.AppendEntriesResponse{Term: req.Term, Success: taken}
 		if taken {
@@ -161,6 +165,7 @@ func (t transport) RequestVote(
 func (t transport) RequestPreVote(
 	id raft.ServerID, _ raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
+	// A node restored from an older disk copy may take part only in unanimous elections.
 	if err := t.checkPreVote(string(id)); errors.Is(err, errOutdated) {
 		return t.requestAllPreVotes(req, resp)
 	} else if err != nil {

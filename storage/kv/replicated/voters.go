@@ -45,6 +45,7 @@ func Voters(nodes []NodeInfo, s kv.Shard) []string {
 	if len(left) >= 5 {
 		want = 5
 	}
+	// Rotate the list by the shard number, which spreads leaders and voters over the nodes.
 	first := int(s) % len(left)
 	left = slices.Concat(left[first:], left[:first])
 	var ids []string
@@ -87,6 +88,7 @@ func (g *group) reconfigure(l *leadership) bool {
 	}
 	// A leader never demotes itself. It transfers leadership instead, but not just after an election.
 	if at := slices.Index(want, g.st.id); at > 0 {
+		// A leader that stays a voter hands over only to the preferred leader.
 		want = want[:1]
 	}
 	if want[0] != g.st.id && time.Since(l.elected) > 4*timeout && time.Since(l.lastTransfer) > 10*timeout &&
@@ -146,6 +148,7 @@ func (st *Store) Resign(ctx context.Context) {
 	for _, g := range st.groups {
 		if term := g.raft.CurrentTerm(); g.leads(term) && len(g.voters()) > 2 {
 			all.Go(func() {
+				// Start the transfer, then wait until this node no longer leads.
 				for g.transfer(g.voters()); g.leads(term) && peer.Sleep(ctx, retryPause); {
 				}
 			})

@@ -108,6 +108,8 @@ func (g *group) exchangePositions(id string) (applied positions, outdated bool, 
 	ctx, cancel := context.WithTimeout(g.st.lifetime, 2*g.st.cfg.Election)
 	defer cancel()
 	d := g.call(ctx, id, g.st.witnessed(id).append(g.request(opProgress)))
+	// Skip the ordinary progress fields. Then follow: this node's positions as witnessed, the other's own, its outdated
+	// flag, and the entries it needs.
 	decodeProgress(d)
 	if len(d.Rest) > 0 {
 		g.st.detectOutdated(id, decodePositions(d))
@@ -119,6 +121,7 @@ func (g *group) exchangePositions(id string) (applied positions, outdated bool, 
 
 func (g *group) serveProgress(caller string, d *peer.Decoder) ([]byte, error) {
 	m := peer.Message{}.Uint(g.raft.CurrentTerm(), g.applied.Load()).Bool(g.stalled())
+	// The caller wants only the progress, not an exchange of positions.
 	if len(d.Rest) == 0 {
 		return m, nil
 	}

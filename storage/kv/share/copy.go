@@ -176,6 +176,7 @@ func (c *Copy) apply(d Delta, relist string) {
 		c.dropSum(key)
 	}
 	if d.Missed {
+		// Drop the watchers that need every broadcast change. They then get kv.ErrCompacted.
 		c.watchers, c.missed = slices.DeleteFunc(c.watchers, func(w *watcher) bool { return w.passed }), d.Index
 	}
 	// A share can change without a new commit if the Router runs a release with different rules.

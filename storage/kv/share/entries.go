@@ -168,7 +168,7 @@ const cachedLen, cachedOverhead = 8 << 20, 256
 // rowCache holds the rows that were used lately.
 type rowCache struct {
 	recent, old map[string]row
-	bytes       int // total size of young
+	bytes       int // total size of recent
 }
 
 func (c *rowCache) put(key string, r row, size int) {

@@ -56,7 +56,7 @@ const recentLen = 8 << 20
 // store.
 type recentValues struct {
 	recent, old map[uint64]kv.Value
-	bytes       int // total size of the commits in young
+	bytes       int // total size of the commits in recent
 }
 
 func (c *recentValues) get(sum uint64) (kv.Value, bool) {
@@ -134,6 +134,7 @@ func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 	routes := &g.routes
 	*routes = Routes{key: name, arrows: routes.arrows[:0]}
 	if v.Revision != 0 && rule.Route(key, v.Data, routes) != nil {
+		// A row that cannot be routed goes to all nodes, so that none mistakes it for absent.
 		routes.Add(key, AllNodes)
 	}
 	before := g.row(name)
@@ -172,6 +173,7 @@ func (g *graph) updateTopics(key string, before, after row, written bool) {
 	newSummary := !bytes.Equal(before.summary, after.summary)
 	for in := range joinByTopic(before.in, after.in) {
 		was, is := before.kindBy(in[0]), after.kindBy(in[1])
+		// Skip a topic whose subscribers would see no difference.
 		if was == is && !(is == Held && written) && !(is == Summarized && newSummary) {
 			continue
 		}

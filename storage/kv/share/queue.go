@@ -69,6 +69,7 @@ func (q *queue) end(node string) {
 
 // advance grants a slot to the oldest waiter if one is free. The caller holds q.mu.
 func (q *queue) advance() {
+	// byNode has both waiters and holders, so the difference is the number of slots in use.
 	if len(q.waiting) > 0 && len(q.byNode)-len(q.waiting) < maxResuming {
 		t := q.waiting[0]
 		q.waiting, t.timer = q.waiting[1:], time.AfterFunc(slotTimeout, func() { q.end(t.node) })

@@ -119,6 +119,7 @@ func (r *Router) catchUp(ctx context.Context) bool {
 		if r.advance(ctx, v.Index()) == nil {
 			return nil
 		}
+		// The events could not be replayed, so reread the changed rows from the snapshot.
 		g.index = v.Index()
 		return g.table.Resume(ctx, v, derived.Source{
 			Ranges: r.rules.routedRanges(), Set: func(key []byte, v kv.Value) { g.set(key, v) },
@@ -263,6 +264,7 @@ func (r *Router) Wait(ctx context.Context, node string, token uint64) bool {
 			return false
 		}
 		s := r.session(node, token)
+		// Without a session, Next reports the error. Otherwise return once pending changes are due.
 		if s == nil || (!s.current() || !s.due.IsZero()) && time.Until(s.due) <= 0 {
 			r.mu.Unlock()
 			return true
@@ -308,6 +310,7 @@ func (r *Router) issue(s *session, changes []Change) (Delta, error) {
 	if err := r.graph.table.Err(); err != nil {
 		return Delta{}, err
 	}
+	// The low bit keeps the token nonzero.
 	s.token, s.seen, s.changed, s.due = rand.Uint64()|1, time.Now(), nil, time.Time{}
 	s.notify() // a further call with the old token must fail
 	return Delta{Index: r.graph.index, Token: s.token, Changes: changes}, nil
@@ -327,6 +330,7 @@ func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums [
 		return Delta{}, ctx.Err()
 	}
 	r.pause()
+	// Each of the node's hashes counts as stale until it is found in the share.
 	stale := make(map[uint64]bool, len(sums))
 	for _, sum := range sums {
 		stale[sum] = true
@@ -334,6 +338,7 @@ func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums [
 	missed := false
 	d, err := r.read(ctx, func() *session {
 		s := r.graph.begin(node)
+		// A session collects changes only with a nonzero token. issue sets the real one.
 		s.token = 1
 		r.graph.markMissing(s, stale)
 		missed = !r.markBroadcast(ctx, s, after)
@@ -358,6 +363,7 @@ func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums [
 // The caller holds r.mu.
 func (r *Router) markBroadcast(ctx context.Context, s *session, after kv.Index) bool {
 	p := &r.graph.passed
+	// unnamed is set by a range deletion whose individual keys are unknown.
 	unnamed := false
 	note := func(key, end []byte, index kv.Index) {
 		unnamed = unnamed || end != nil
@@ -365,6 +371,7 @@ func (r *Router) markBroadcast(ctx context.Context, s *session, after kv.Index) 
 			p.record(string(key), index)
 		}
 	}
+	// The copy is new or too far behind.
 	if after == 0 || after+maxPassed < p.floor {
 		return false
 	}
@@ -409,6 +416,7 @@ func (r *Router) read(ctx context.Context, find func() *session) (d Delta, err e
 		}
 		unlock()
 		for i := range d.Changes {
+			// Read the values that the graph has not cached.
 			if c := &d.Changes[i]; c.Kind == Held && c.Revision == 0 || c.Kind == Passed {
 				if c.Value, err = v.Get([]byte(c.Key)); errors.Is(err, kv.ErrNotFound) {
 					c.Kind = Removed

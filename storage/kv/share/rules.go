@@ -88,6 +88,7 @@ func (all Rules) routedRanges() (ranges []kv.ScanOptions) {
 	byPrefix := func(a, b Rule) int { return strings.Compare(a.Prefix, b.Prefix) }
 	for _, rule := range slices.SortedFunc(slices.Values(all), byPrefix) {
 		keys, last := derived.Prefix(rule.Prefix), len(ranges)-1
+		// An unrouted prefix inside the previous range splits that range in two.
 		if rule.routed() {
 			ranges = append(ranges, keys)
 		} else if last >= 0 && bytes.Compare(keys.Lower, ranges[last].Upper) < 0 {
@@ -152,6 +153,7 @@ func (r *Routes) Add(key []byte, topics ...string) { r.add(key, topics, Held) }
 func (r *Routes) AddSummary(key []byte, topics ...string) { r.add(key, topics, Summarized) }
 
 func (r *Routes) add(key []byte, topics []string, kind Kind) {
+	// An empty target stands for the declaring row itself.
 	target := ""
 	if string(key) != r.key {
 		target = string(key)

@@ -146,6 +146,7 @@ func (g *graph) markMissing(s *session, stale map[uint64]bool) {
 	for topic := range s.topics {
 		for key, value := range g.table.Scan(membersOf(topic), "") {
 			kind, sum := decodeMember(value)
+			// A hash of 0 means that the graph does not know the row's value.
 			if _, has := stale[sum]; !has || sum == 0 {
 				s.mark(string(key))
 			} else {
@@ -167,6 +168,7 @@ func (g *graph) changes(s *session) (all []Change, complete bool) {
 	all, complete = make([]Change, 0, len(s.changed)), true
 	for key := range s.changed {
 		c, known := Change{Key: key}, true
+		// An uncovered key is a broadcast row, which goes to all nodes.
 		if !g.rules.Covers(key) {
 			c.Kind, known = Passed, false
 		} else {

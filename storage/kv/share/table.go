@@ -159,6 +159,7 @@ func (t *table[V]) all() iter.Seq2[[]byte, V] {
 	return func(yield func([]byte, V) bool) {
 		var key []byte
 		for r := ref(1); r <= t.entries.last; r++ {
+			// A free slot has an empty key.
 			if key = t.appendKey(key[:0], r); len(key) > 0 && !yield(key, *t.at(r)) {
 				return
 			}

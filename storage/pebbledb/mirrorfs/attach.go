@@ -75,7 +75,7 @@ func (m *FS) examine(dir string) (*replica, record, error) {
 		return nil, rec, ErrHangs
 	}
 	if slices.ContainsFunc(m.state.Load().live, func(r *replica) bool { return r.id == rec.ID }) {
-		return newReplica(dir, 0), rec, nil // somebody has copied the directory
+		return newReplica(dir, 0), rec, nil // the directory is a copy of a live replica; ID 0 picks a new one
 	}
 	return newReplica(dir, rec.ID), rec, nil
 }
@@ -102,6 +102,7 @@ func (m *FS) fill(ctx context.Context, r *replica, rec record, done func() error
 		}
 	}
 	defer func() {
+		// Stop tracking changed files.
 		m.takeChanged(nil)
 		if !errors.Is(err, ErrHangs) {
 			_ = f.clean() // the next fill removes what is left
@@ -155,6 +156,7 @@ func (f *filler) pass(ctx context.Context) error {
 	changed, seen := f.m.takeChanged(make(map[string]bool)), make(map[string]bool)
 	for _, part := range f.m.parts {
 		err := f.visit(ctx, f.m.root+part, f.r.dir+part+nextSuffix, changed, seen)
+		// Only the main directory must exist; its siblings are optional.
 		if err != nil && (part == "" || !errors.Is(err, errVanished)) {
 			return err
 		}

@@ -112,12 +112,14 @@ func (f *file) Fd() uintptr {
 }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
+	// first reads from one replica, and fails over to the others.
 	got, err := first(f.m, func(r *replica, alone bool) ([]byte, error) {
 		c, err := f.handleIn(r)
 		if err != nil {
 			return nil, err
 		}
 		buffer := p
+		// A hung read may outlive this call, so it must not write to p.
 		if !alone {
 			buffer = make([]byte, len(p))
 		}

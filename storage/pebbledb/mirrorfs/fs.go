@@ -139,6 +139,7 @@ func (m *FS) Link(from, to string) error {
 	case !m.inside(from):
 		return m.FS.Link(from, to)
 	}
+	// The target is outside the mirror. Link from a replica on the same disk if there is one.
 	for _, r := range m.state.Load().live {
 		if below(to, m.PathDir(r.dir)) {
 			return m.FS.Link(m.pathIn(r, from), to)

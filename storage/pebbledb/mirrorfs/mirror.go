@@ -90,6 +90,7 @@ func Open(ctx context.Context, cfg Config) (*FS, error) {
 		FS: cmp.Or(cfg.FS, vfs.Default), root: cfg.Dirs[0], parts: append([]string{""}, cfg.Siblings...),
 		log: cfg.Logger, onSingleReplica: cfg.OnSingleReplica, writers: make(map[*file]bool),
 	}
+	// plain is a directory that has a store but no epoch record.
 	records, unreadable, plain := make([]record, len(cfg.Dirs)), error(nil), ""
 	for i, dir := range cfg.Dirs {
 		var err error
@@ -105,10 +106,12 @@ func Open(ctx context.Context, cfg Config) (*FS, error) {
 			"remove one or the other", plain)
 	}
 	m.epoch = last.Epoch
+	// certain means that no missing replica can be newer. That also holds for a store that was never mirrored.
 	if certain = certain || last.Epoch == 0 && unreadable == nil && records[0].ID == 0; !certain {
 		if cfg.Accept == nil || !cfg.Accept(cmp.Or(len(last.Members), Replicas)) {
 			return nil, errors.Join(ErrNoQuorum, unreadable)
 		}
+		// Jump far ahead, so that the missing replicas count as older if they return.
 		m.epoch += takeover
 	}
 	source, err := chooseSource(cfg, records, last)
@@ -122,6 +125,7 @@ func Open(ctx context.Context, cfg Config) (*FS, error) {
 		return m, nil
 	}
 	for i, rec := range records {
+		// Records of older releases have an epoch but no ID.
 		member := slices.Contains(last.Members, rec.ID) || rec.ID == 0 && rec.Epoch > 0
 		if i == source || !member || slices.Contains(next.members, rec.ID) {
 			continue
@@ -134,6 +138,7 @@ func Open(ctx context.Context, cfg Config) (*FS, error) {
 			next.live = append(next.live, r)
 		}
 	}
+	// Missing replicas stay members, so that the quorum does not shrink.
 	if certain && len(last.Members) > len(next.members) {
 		next.members = slices.Compact(slices.Sorted(slices.Values(slices.Concat(next.members, last.Members))))
 	}
@@ -182,6 +187,7 @@ func (m *FS) publish(next state, failed map[*replica]error) error {
 			return writeRecord(m.FS, r.dir, record{epoch, r.id, members})
 		}) {
 			if err != nil {
+				// Start both rounds over without the failed replica.
 				failed[live[i]], rounds = err, -1
 			}
 		}
@@ -285,6 +291,7 @@ func (m *FS) Erase(dir string) error {
 		return err
 	}
 	m.left.Delete(dir)
+	// Without an epoch record, dir is not a replica.
 	if rec.ID == 0 && rec.Epoch == 0 {
 		return nil
 	}

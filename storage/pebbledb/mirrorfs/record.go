@@ -111,6 +111,7 @@ func readRecord(fsys vfs.FS, dir string) (r record, err error) {
 func writeRecord(fsys vfs.FS, dir string, r record) error {
 	body, _ := json.Marshal(r) // cannot fail
 	name := EpochFile(dir)
+	// A full-size record is overwritten in place. Otherwise write a temporary file and rename it.
 	if info, err := fsys.Stat(name); err != nil || info.Size() != recordSize {
 		name += ".tmp"
 	}
@@ -118,6 +119,7 @@ func writeRecord(fsys vfs.FS, dir string, r record) error {
 	if err != nil {
 		return err
 	}
+	// The format is JSON, a space and the CRC, padded with spaces to recordSize.
 	_, err = f.WriteAt(fmt.Appendf(nil, "%s %-*d\n", body, recordSize-len(body)-2, crc32.ChecksumIEEE(body)), 0)
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil || name == EpochFile(dir) {
 		return err

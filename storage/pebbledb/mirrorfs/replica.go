@@ -148,6 +148,7 @@ func (m *FS) all(repeatable bool, change func(*replica) error) error {
 		case errors.Is(err, ErrHangs), r.failure() != nil:
 			failed[r] = err
 		case good == 0, good < s.quorum() && repeatable && errors.Is(err, syscall.ENOSPC):
+			// If replicas disagree, prefer the errors that callers can act on.
 			if !errors.Is(result, fs.ErrNotExist) && !errors.Is(result, syscall.ENOSPC) {
 				result = err
 			}
@@ -168,6 +169,7 @@ func first[T any](m *FS, read func(r *replica, alone bool) (T, error)) (v T, err
 		} else {
 			v, err = firstOf(m, s.live, read)
 		}
+		// Retry a failure only if the set of replicas has changed meanwhile.
 		if err == nil || m.state.Load() == s {
 			return v, err
 		}
@@ -186,10 +188,12 @@ func firstOf[T any](m *FS, live []*replica, read func(*replica, bool) (T, error)
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	err = ErrNoQuorum
+	// late is the time since the last read began. Setting it to Deadline starts the next replica at once.
 	for asked, running, late := 0, 0, Deadline; running > 0 || asked < len(live); {
 		switch overdue := late >= Deadline || live[asked-1].failure() != nil; {
 		case overdue && asked < len(live):
 			r := live[asked]
+			// The replica counts as hung until its result arrives.
 			asked, running, late, failed[r] = asked+1, running+1, 0, ErrHangs
 			go func() {
 				res := result{r: r}

@@ -115,6 +115,7 @@ type blockPage struct {
 // parseBlockPage parses a page and checks that its block indexes ascend within [first, end).
 func parseBlockPage(text []byte, first, end int64) (page blockPage, err error) {
 	const maxBlocks = 10_000
+	// Counting commas first bounds the memory that decoding can allocate.
 	if bytes.Count(text, []byte(",")) > 3*maxBlocks || json.Unmarshal(text, &page) != nil ||
 		page.BlockSize != blockSize {
 		return page, queryclient.ErrMalformed
@@ -186,6 +187,7 @@ func (m *migration) getBlock(ctx context.Context, id string, index int64, token 
 	if len(data) != blockSize || header.Get("X-Amz-Checksum") != base64.StdEncoding.EncodeToString(sum[:]) {
 		return block{}, fmt.Errorf("block %d does not match its checksum", index)
 	}
+	// Pass the block through the run's reader, for the rate limit and the progress.
 	_, err = io.Copy(io.Discard, m.run.Reader(ctx, bytes.NewReader(data)))
 	return block{index: index, data: data}, err
 }
@@ -200,6 +202,7 @@ func checksumHeaders(sum []byte, more params) params {
 func (m *migration) writeSnapshot(
 	ctx context.Context, original string, old *node, sizeGiB int64, content disk,
 ) (id, digest string, err error) {
+	// Timeout is in minutes; 4320 is the API's maximum.
 	request := map[string]any{
 		"VolumeSize": sizeGiB, "Timeout": 4320,
 		"Tags": []params{{"Key": idTag, "Value": original}, {"Key": sourceTag, "Value": m.source}},

@@ -22,6 +22,7 @@ var errLostDeny = errors.New("a policy or a group that may deny something was no
 // mayDeny reports whether a policy might contain a Deny. It searches the raw text, because the target could not parse
 // the document.
 func mayDeny(document string) bool {
+	// A Unicode escape could hide the word.
 	return strings.Contains(strings.ToLower(document), "deny") || strings.Contains(document, `\u`)
 }
 
@@ -42,6 +43,7 @@ func (m *migration) guard(ctx context.Context, entity string, key params, cause 
 	if interrupts(cause) {
 		return cause
 	}
+	// The copy may have failed on a name conflict. Never lock out an entity that is not ours.
 	if cause != nil && !errors.Is(cause, errLostDeny) && entity != "Group" {
 		if out, err := m.to.iam.Call(ctx, "Get"+entity, key); !m.isCopy(out.At(entity)) {
 			return cmp.Or(unlessAbsent(err), cause)
@@ -70,6 +72,7 @@ func (m *migration) setGuard(ctx context.Context, entity string, key params, on 
 	}
 	p["PolicyDocument"] = `{"Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}`
 	err = put(p)
+	// If the guard exceeds the size limit for inline policies, delete others until it fits.
 	for _, name := range texts(inline, "") {
 		if queryclient.Code(err) == "LimitExceeded" && name != groupMark {
 			m.run.Skip("inline policy", strings.ToLower(entity)+" "+key[entity+"Name"]+" "+name,

@@ -39,6 +39,7 @@ func (m *migration) identities(ctx context.Context) {
 			err := k.copyOne(ctx, old)
 			name := old.Text(k.entity + "Name")
 			if err == nil {
+				// Record the entity as migrated, so that memberships can refer to it.
 				m.ids[k.entity+" "+name] = name
 			}
 			return err
@@ -381,6 +382,7 @@ func checkTrust(policy, account string) error {
 		case strings.EqualFold(text, "Principal"):
 			inPrincipal = true
 		case isDelimiter || !inPrincipal && !strings.EqualFold(text, "NotPrincipal"):
+		// These keys and values are acceptable inside Principal.
 		case text == "AWS", text == "Service", text == account, serviceName.MatchString(text),
 			strings.HasPrefix(text, "arn:aws:iam::"+account+":"):
 		default:

@@ -33,6 +33,7 @@ func (m *migration) images(ctx context.Context) {
 			bootFiles = append(bootFiles, old)
 		}
 	}
+	// Copy kernels and RAM disks first, because machine images refer to them. have is the earlier copy, or nil.
 	m.copyAll(ctx, machineImage, slices.Concat(bootFiles, machines), func(old, have *node) (*node, error) {
 		id := old.Text("imageId")
 		if state := old.Text("imageState"); state != "available" {
@@ -45,6 +46,7 @@ func (m *migration) images(ctx context.Context) {
 		p["Name"], p["Description"] = cmp.Or(old.Text("name"), id), old.Text("description")
 		p["ImdsSupport"] = old.Text("imdsSupport")
 		disks, err := m.imageDisks(old)
+		// If the snapshots are not available, fall back to the image's bundle.
 		if location := old.Text("imageLocation"); err != nil && strings.HasSuffix(location, bundle.Suffix) {
 			err = nil
 			if have == nil {
@@ -122,6 +124,7 @@ func (m *migration) staging(ctx context.Context, method, key string, body []byte
 }
 
 func (m *migration) removeStaging(ctx context.Context) error {
+	// Delete one page of objects per round, and then the bucket. The next listing ends the loop.
 	for {
 		text, err := m.staging(ctx, http.MethodGet, "", nil)
 		if queryclient.Code(err) == "NoSuchBucket" {

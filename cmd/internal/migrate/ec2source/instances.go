@@ -55,6 +55,7 @@ func (m *migration) launch(ctx context.Context, old *node, boot params) (*node, 
 	if err != nil {
 		return nil, err
 	}
+	// The placeholder's root disk is an empty 1 GiB snapshot, tagged for later removal.
 	empty, _, err := m.writeSnapshot(ctx, temporary, nil, 1, func(func([]block) error) error { return nil })
 	if err != nil {
 		return nil, err
@@ -148,6 +149,7 @@ func (m *migration) attachVolumes(ctx context.Context, old *node, id string) (*n
 		return nil, err
 	}
 	attached := m.targets(ctx, volume, filter("attachment.instance-id", id))
+	// Stop the copy only if it still runs on the empty placeholder, where no data can be lost.
 	if have.Text(instanceState) == "running" && len(attached) == 1 && tag(attached[0], idTag) == temporary {
 		if err = m.do(ctx, "StopInstances", params{"InstanceId.1": id, "SkipOsShutdown": "true"}); err == nil {
 			have, err = instance.get(ctx, m.to, id)

@@ -170,6 +170,7 @@ func (m *migration) identify(ctx context.Context) error {
 		return err
 	}
 	for n, name := range texts(old, "zoneName") {
+		// Use the zone of the same name, or else assign zones round-robin.
 		m.ids[name] = cmp.Or(find(zones, "zoneName", name), zones[n%len(zones)]).Text("zoneName")
 		m.zones[name] = m.ids[name]
 		if m.ids[name] != name {
@@ -203,6 +204,7 @@ func (m *migration) each(noun, element string, all []*node, copyOne func(*node) 
 	plural := strings.Replace(noun+"s", "policys", "policies", 1)
 	m.run.Step(plural)
 	m.run.Expect(int64(len(all)), 0)
+	// Reject an empty name, and an ID that would make its copy look like a temporary resource.
 	seen := map[string]bool{"": true, temporary: strings.HasSuffix(element, "Id")}
 	for _, old := range all {
 		switch name := old.Text(element); {

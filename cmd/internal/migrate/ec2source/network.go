@@ -12,6 +12,7 @@ import (
 
 func (m *migration) vpcs(ctx context.Context) {
 	m.defaultVPC = find(m.targets(ctx, vpc, nil), "isDefault", "true").Text("vpcId")
+	// In these callbacks, old is the source's resource and have its earlier copy, or nil.
 	m.copyAll(ctx, dhcpOptions, m.originals(ctx, dhcpOptions), func(old, have *node) (*node, error) {
 		p := params{}
 		for i, option := range old.List("dhcpConfigurationSet") {
@@ -131,6 +132,7 @@ func (m *migration) association(ctx context.Context, k kind, inVPC, element, tex
 
 // associate associates a migrated route table or network ACL with the same subnets as its original.
 func (m *migration) associate(ctx context.Context, k kind, old, have *node) (err error) {
+	// The empty subnet ID stands for the main association, which is never removed.
 	id, wanted := capitalize(k.id), map[string]bool{"": true}
 	to := params{id: have.Text(k.id)}
 	for _, a := range old.List("associationSet") {
@@ -149,6 +151,7 @@ func (m *migration) associate(ctx context.Context, k kind, old, have *node) (err
 			err = errors.Join(err, m.do(ctx, "AssociateRouteTable", to, params{"SubnetId": text}))
 		}
 	}
+	// Remove route table associations that the source no longer has, but only those of migrated subnets.
 	for _, a := range have.List("associationSet") {
 		id, in := a.Text("routeTableAssociationId"), a.Text("subnetId")
 		if id != "" && !wanted[in] && m.association(ctx, k, old.Text("vpcId"), "subnetId", in) == id &&
@@ -204,6 +207,7 @@ func (m *migration) networkACLs(ctx context.Context) {
 			func(p params) error { return m.do(ctx, "CreateNetworkAclEntry", to, p) }, remove)
 		for _, name := range shadowedRules(rules, lost) {
 			if m.check("removal of a network ACL rule", id+" "+name, remove(rules[name])) {
+				// syncEntries has already counted the rule as copied.
 				m.run.Count("network ACL rules", -1)
 				m.run.Skip("network ACL rule", id+" "+name, "an earlier deny rule was not migrated")
 			}

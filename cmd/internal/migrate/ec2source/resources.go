@@ -68,6 +68,7 @@ func (k kind) get(ctx context.Context, c cloud, id string) (n *node, err error) 
 		if n = find(all, k.id, id); n == nil {
 			return false, cmp.Or(err, fmt.Errorf("the %s %s has disappeared", k.noun, id))
 		}
+		// The suffix "ing" matches the states attaching and detaching.
 		return !slices.Contains([]string{"pending", "creating", "stopping"}, n.Text(k.state)) &&
 			!strings.HasSuffix(n.Text("attachmentSet/item/status"), "ing"), nil
 	})
@@ -120,6 +121,7 @@ func (m *migration) copyAll(ctx context.Context, k kind, all []*node, copyOne fu
 			return err
 		}
 		if k != keyPair { // a key pair's name may look like any id
+			// A dry run has no copy. The stand-in ID lets dependent resources count as migratable.
 			m.ids[id] = cmp.Or(have.Text(k.id), "the copy of "+id)
 		}
 		m.copyTags(ctx, id, old, have, cmp.Or(have.Text("keyPairId"), have.Text(k.id)))
@@ -165,9 +167,11 @@ func (m *migration) ensure(
 		return have, nil
 	}
 	out, err := m.change(ctx, m.to.ec2, action, append(p, m.tagged(1, k, original))...)
+	// A dry run has neither a result nor an error.
 	if out == nil {
 		return nil, err
 	}
+	// The position of the new ID in the response depends on the action.
 	id := cmp.Or(out.Text(k.id), out.Text(strings.TrimSuffix(k.id, "Id")+"/"+k.id), out.Text("instancesSet/item/"+k.id))
 	return k.get(ctx, m.to, id)
 }
@@ -181,6 +185,7 @@ func (m *migration) syncEntries(
 	noun, owner string, want, have entries, add, remove func(params) error,
 ) (lost []string) {
 	missing := maps.Clone(want)
+	// Match entries by their parameters, because their names can differ between source and target.
 	names := map[string]string{}
 	for name, p := range want {
 		names[fmt.Sprint(p)] = name
@@ -217,6 +222,7 @@ func (m *migration) keyPairs(ctx context.Context) {
 				return nil, err
 			}
 		}
+		// now holds the target's key of that name: its type, then its base64 data.
 		switch now := strings.Fields(find(present, "keyName", name).Text("publicKey")); {
 		case have == nil && len(now) > 0:
 			return nil, errExists

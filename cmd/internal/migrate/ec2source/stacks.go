@@ -55,6 +55,7 @@ func (m *migration) parametersOf(st *node) []byte {
 	all := []parameter{}
 	for _, n := range st.List("Parameters") {
 		p := parameter{n.Text("ParameterKey"), n.Text("ParameterValue")}
+		// CloudFormation masks NoEcho parameters this way.
 		if p.ParameterValue == "****" {
 			m.run.Note("stack", st.Text("StackName"), "the source does not show the parameter "+p.ParameterKey)
 			continue

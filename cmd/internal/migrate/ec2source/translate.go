@@ -26,6 +26,7 @@ func (m *migration) translate(name, text string, kind policy.Kind) (string, erro
 		return cmp.Or(m.ids[id], m.ids[strings.ToLower(id)], id) // Eucalyptus ignores the case
 	})
 	text = accountID.ReplaceAllStringFunc(text, func(s string) string {
+		// s is the 12-digit ID with one delimiter on each side.
 		if s[1:13] != m.from.account {
 			return s
 		}

@@ -125,6 +125,7 @@ func (l list) exactly(with []string, all []action) (out list) {
 	missing := slices.Clone(with)
 	for _, p := range l {
 		has := list{p}.inTarget
+		// Use a pattern if it covers a missing action and matches no unwanted one.
 		if strings.HasPrefix(p, "s3:") && slices.ContainsFunc(missing, has) &&
 			!slices.ContainsFunc(all, func(a action) bool { return has(a.name) && !slices.Contains(with, a.name) }) {
 			out, missing = append(out, p), slices.DeleteFunc(missing, has)

@@ -66,6 +66,7 @@ func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPasswor
 		if err := decodeFile(files[name], into); err != nil {
 			run.Skip("file", name, err.Error())
 			t.Partial = true
+			// An unreadable list of users only omits those users. Any other file could hide a Deny.
 			if into == &users || into == &accounts || into == &external {
 				clear(*into.(*map[string]record))
 			} else {
@@ -80,6 +81,7 @@ func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPasswor
 	for name, document := range policies {
 		_, builtIn := t.originals[name]
 		t.originals[name] = document
+		// Built-in policies are copied only if something uses them.
 		if !builtIn {
 			t.usePolicy(name)
 		}
@@ -230,6 +232,7 @@ func (t *translation) addServiceAccount(key string, a record) error {
 		Version   string // with a version, a policy without statements allows nothing
 		Statement []struct{}
 	}
+	// Only an absent or entirely empty policy leaves the parent's permissions unrestricted.
 	if len(a.SessionPolicy) > 0 &&
 		(json.Unmarshal(a.SessionPolicy, &own) != nil || own.Version != "" || len(own.Statement) > 0) {
 		if u.Boundary = "service-account-" + key; t.used[u.Boundary] {

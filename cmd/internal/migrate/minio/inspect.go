@@ -48,6 +48,7 @@ func (l *Live) inspect(
 	if err != nil {
 		return nil, err
 	}
+	// The response is a version byte, a 32-byte key, and a ZIP archive encrypted with that key.
 	if len(data) < 33 || data[0] != 1 {
 		return nil, errors.New("the response of inspect-data has an unknown format")
 	}
@@ -183,6 +184,7 @@ func (s *search) add(ctx context.Context, key string) {
 		s.leave(ctx)
 	}
 	d := s.open[len(s.open)-1]
+	// No key can hide below a key that ends with a slash or exceeds the length limit.
 	if prefix := key[:strings.LastIndexByte(key, '/')+1]; prefix == key || len(key) > object.MaxKeyLen {
 		return
 	} else if prefix != d.prefix {
@@ -227,6 +229,7 @@ func (s *search) leave(ctx context.Context) {
 				}
 			}
 		}
+		// MinIO refuses inspection. Stop searching, and report that once for the whole bucket.
 		if status := s3client.Status(err); status >= 400 && status < 500 {
 			d.prefix = ""
 			if s.refused.Swap(true) {
@@ -242,7 +245,8 @@ func (s *search) leave(ctx context.Context) {
 	})
 }
 
-// below emits the hidden keys under the directories that match pattern.
+// below emits the hidden keys under the directories that match pattern. odd means that their names contain glob
+// characters; see fixedDepth.
 func (s *search) below(ctx context.Context, pattern string, odd bool) error {
 	patterns := []string{pattern + "/*?**"}
 	for depth := 1; odd && depth <= fixedDepth; depth++ {

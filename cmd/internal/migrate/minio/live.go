@@ -60,6 +60,7 @@ func (l *Live) admin(ctx context.Context, call string, query url.Values) ([]byte
 }
 
 func openArchive(data []byte) (*zip.Reader, error) {
+	// Count the central directory headers before package zip allocates an entry for each.
 	if bytes.Count(data, []byte("PK\x01\x02")) > maxEntries {
 		return nil, fmt.Errorf("the archive has more than %d files", maxEntries)
 	}
@@ -110,6 +111,7 @@ func (l *Live) export(ctx context.Context, call string, query url.Values) (files
 func (l *Live) Settings(ctx context.Context, run *migrate.Run, b migrate.Bucket) (migrate.Settings, error) {
 	files, err := l.export(ctx, "export-bucket-metadata", url.Values{"bucket": {b.Name}})
 	if err != nil {
+		// Fall back to the S3 API, which does not expose the quota.
 		run.Skip("setting", b.Name+"?quota", err.Error())
 		return l.Source.Settings(ctx, run, b)
 	}
@@ -151,6 +153,7 @@ func Settings(run *migrate.Run, bucket string, files map[string][]byte) migrate.
 		document, notes, err := translatePolicy(original, true)
 		s.Documents["policy"] = []byte(document)
 		if err != nil {
+			// A nil document leaves the target's policy unchanged, whereas a missing one deletes it.
 			s.Documents["policy"] = nil
 			run.Skip("setting", bucket+"?policy", err.Error())
 		} else if document == "" {

@@ -66,6 +66,7 @@ func translatePolicy(original []byte, ofBucket bool) (document string, notes []s
 	if len(original) > maxPolicy {
 		return "", nil, fmt.Errorf("the policy has more than %d bytes", maxPolicy)
 	}
+	// In MinIO, ${aws:userid} has the same value as ${aws:username}.
 	original = bytes.ReplaceAll(original, []byte(userID), []byte(userName))
 	if err := json.Unmarshal(original, &p); err != nil {
 		return "", nil, fmt.Errorf("the policy is malformed: %w", err)

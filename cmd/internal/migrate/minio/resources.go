@@ -26,6 +26,7 @@ func bucketsOf(r string) (out list) {
 	if stem != r || !strings.ContainsAny(r, "*?") {
 		out = append(out, r)
 	}
+	// Drop patterns that still name a key, or whose bucket part is now empty.
 	return slices.DeleteFunc(out, func(b string) bool { return strings.Contains(b, "/") || strings.HasSuffix(b, ":") })
 }
 

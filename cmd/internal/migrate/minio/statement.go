@@ -34,6 +34,7 @@ const (
 
 // partOf decides which of the statements that s is split into gets action a, or returns leftOut.
 func (s *statement) partOf(a action, ofBucket bool) part {
+	// A resource is ambiguous if its bucket name has a wildcard before the end, as in "*-logs".
 	resources := slices.Concat(s.Resource, s.NotResource)
 	unclear := slices.ContainsFunc(resources, ambiguous)
 	switch {
@@ -47,6 +48,7 @@ func (s *statement) partOf(a action, ofBucket bool) part {
 		return leftOut
 	case a.isObjectACL() && !resources.wholeBuckets():
 		return onContents
+	// The Deny covers tagging but not the read or write itself, so it must not block uploads and copies.
 	case s.Effect == deny && slices.Contains(uploadTagging[:], a.name) &&
 		!s.covers(strings.TrimSuffix(a.asked, "Tagging")):
 		return outsideUploads
@@ -84,6 +86,7 @@ func (s *statement) translateFor(some, all []action, ofBucket bool) (out []state
 			t.requireAbsent(inUpload)
 		}
 		t.Resource, t.NotResource = t.Resource.mapped(resources), t.NotResource.mapped(resources)
+		// If no Resource is left, the statement matches nothing. If no NotResource is left, it matches everything.
 		if len(s.Resource) > 0 && len(t.Resource) == 0 {
 			continue
 		} else if len(s.NotResource) > 0 && len(t.Resource)+len(t.NotResource) == 0 {
@@ -97,6 +100,7 @@ func (s *statement) translateFor(some, all []action, ofBucket bool) (out []state
 // requireAbsent restricts the statement to requests without a condition key.
 func (s *statement) requireAbsent(key string) { s.require("Null", key, "true") }
 
+// require adds a condition. It copies the maps, which other copies of the statement share.
 func (s *statement) require(operator, key string, values ...string) {
 	condition := map[string]map[string]list{}
 	maps.Copy(condition, s.Condition)
@@ -120,6 +124,7 @@ func forAnonymous(all []statement) []statement {
 		}
 	}
 	for i := range all {
+		// Only signed requests have this key.
 		all[i].requireAbsent("s3:authType")
 	}
 	return all

@@ -23,6 +23,7 @@ func (s *statement) translate(all []action, ofBucket bool) (out []statement, wit
 		return s.translateFor(all, all, ofBucket)
 	}
 	left := slices.Clone(all)
+	// take returns the actions that MinIO checks under the given names, and removes them from left.
 	take := func(asked ...string) []action {
 		has := func(a action) bool { return slices.Contains(asked, a.asked) }
 		left = slices.DeleteFunc(left, has)
@@ -34,6 +35,7 @@ func (s *statement) translate(all []action, ofBucket bool) (out []statement, wit
 	}
 	add(*s, take("s3:GetObjectTagging", "s3:DeleteObjectTagging"))
 	writes, reads := take("s3:PutObject", "s3:PutObjectTagging"), take("s3:GetObject")
+	// A missing condition widens the statement, which is safe only for a Deny.
 	if t, exact := s.onNewTags(); exact || s.Effect == deny {
 		add(t, writes)
 	}

@@ -125,6 +125,7 @@ type credentials struct {
 // serviceAccount returns the export entry for a service account. It fails if the session token is unreadable, because
 // the token holds the policy that restricts the account.
 func (c credentials) serviceAccount(accessKey string) (map[string]any, error) {
+	// The token is a JWT: header.payload.signature.
 	_, rest, _ := strings.Cut(c.SessionToken, ".")
 	payload, _, _ := strings.Cut(rest, ".")
 	text, err := base64.RawURLEncoding.DecodeString(payload)

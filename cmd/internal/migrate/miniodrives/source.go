@@ -54,6 +54,7 @@ func (s *Source) Close() error { return s.drives.Close() }
 
 // reportTo sends findings about drives and files to run.
 func (s *Source) reportTo(run *migrate.Run) {
+	// Only the first call reports on the drives.
 	if s.run.CompareAndSwap(nil, run) {
 		for _, reason := range s.drives.Missing {
 			run.Note("drive", "missing", reason)
@@ -164,6 +165,7 @@ func open(v *xl.Version, body bool) (*migrate.Object, error) {
 			o.Tags[name] = tags.Get(name)
 		}
 	}
+	// Only the ETag of a multipart upload has a dash.
 	if strings.Contains(c.ETag, "-") {
 		for _, p := range v.Parts {
 			o.Parts = append(o.Parts, migrate.Part{Number: p.Number, Size: p.Size})

@@ -101,6 +101,7 @@ func (c *Client) List(ctx context.Context, action, path string, p Params) (all [
 			return nil, err
 		}
 		all, size = append(all, n.List(path)...), size+n.size()
+		// IAM pages with IsTruncated and Marker; the other services use a token.
 		if page["NextToken"] = cmp.Or(n.Text("nextToken"), n.Text("NextToken")); n.Is("IsTruncated") {
 			page["Marker"] = n.Text("Marker")
 		} else if page["NextToken"] == "" {

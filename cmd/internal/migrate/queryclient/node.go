@@ -39,6 +39,7 @@ func Parse(r io.Reader) (*Node, error) {
 	open := []*Node{{}}
 	var content []byte // since the last tag
 	for count := 0; count < maxNodes && len(open) <= maxDepth; {
+		// Reset the limit for each token, so that no single token can be huge.
 		window.N = maxToken
 		token, err := d.Token()
 		if err != nil {

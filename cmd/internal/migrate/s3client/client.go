@@ -62,6 +62,7 @@ func LoadConfig(ctx context.Context, endpoint, profile, region, accessKey, secre
 		load = append(load, config.WithCredentialsProvider(keys))
 	}
 	cfg, err := config.LoadDefaultConfig(ctx, load...)
+	// The SDK falls back to an EC2 instance role when it finds no other credentials.
 	if err == nil && aws.IsCredentialsProvider(cfg.Credentials, (*ec2rolecreds.Provider)(nil)) {
 		err = fmt.Errorf("%w for %s were found; name a profile, or set AWS_ACCESS_KEY_ID and "+
 			"AWS_SECRET_ACCESS_KEY", ErrNoKeys, endpoint)

@@ -93,6 +93,7 @@ func (s *Source) List(ctx context.Context, b migrate.Bucket, emit func(migrate.K
 			return err
 		}
 	}
+	// Also list the current objects of a versioned bucket, to catch keys that its version listing omitted.
 	return l.pages(ctx, url.Values{"list-type": {"2"}}, func(p *listing) error {
 		for _, e := range p.Entries {
 			if err := l.current(ctx, *e); err != nil {
@@ -107,6 +108,7 @@ func (s *Source) List(ctx context.Context, b migrate.Bucket, emit func(migrate.K
 func (l *lister) pages(ctx context.Context, query url.Values, f func(*listing) error) error {
 	query.Set("encoding-type", "url")
 	var asked migrate.KeySet
+	// Stop if a query repeats or too many pages are empty, so that a broken source cannot loop forever.
 	for empty := 0; asked.Add(query.Encode()) && empty < maxEmptyPages; empty++ {
 		var p listing
 		if err := cmp.Or(l.page(ctx, l.bucket, query, &p), p.normalize()); err != nil {
@@ -155,12 +157,14 @@ func (l *lister) versions(ctx context.Context, prefix string) error {
 		}
 		open = nil
 		for _, key := range keys {
+			// The last key's versions may continue on the next page, so hold them back.
 			if p.IsTruncated && key == last && !tooLarge(byKey[key]) {
 				open = byKey[key]
 			} else if err := l.key(byKey[key]); err != nil {
 				return err
 			}
 		}
+		// Remember each directory in which this page ended; see siblings.
 		for i := len(prefix); i < min(len(last), 1024) && p.IsTruncated && !l.MinIO; i++ {
 			if last[i] == '/' && l.waiting < maxSiblings && !slices.Contains(ends, last[:i]) {
 				ends, l.waiting = append(ends, strings.Clone(last[:i])), l.waiting+1
@@ -178,6 +182,7 @@ func (l *lister) versions(ctx context.Context, prefix string) error {
 // but then skips all keys that sort before the marker.
 func (l *lister) siblings(ctx context.Context, directories []string) error {
 	for _, directory := range directories {
+		// These are the printable characters that sort before the slash.
 		for c := ' '; c < '/'; c++ {
 			if err := l.versions(ctx, directory+string(c)); err != nil {
 				return err
@@ -240,6 +245,7 @@ func sortVersions(entries []*entry) {
 		return
 	}
 	newer := func(a, b *entry) int { return b.modified().Compare(a.modified()) }
+	// Leave out multipart uploads, whose ETags have a dash.
 	exact := slices.DeleteFunc(slices.Clone(entries), func(e *entry) bool { return strings.Contains(e.ETag, "-") })
 	if !slices.IsSortedFunc(exact, newer) {
 		slices.SortStableFunc(entries, newer)

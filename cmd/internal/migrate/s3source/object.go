@@ -103,6 +103,7 @@ func (s *Source) read(ctx context.Context, v version, body bool) (*migrate.Objec
 // complete fills in the attributes of o that need additional requests, such as tags.
 func (s *Source) complete(ctx context.Context, v version, o *migrate.Object) (err error) {
 	count := o.Header.Get("X-Amz-Tagging-Count")
+	// Without the header, only MinIO is known to have no tags. Ask other sources, unless they lack tagging.
 	if count != "0" && (count != "" || !s.MinIO && !s.noTags.Load()) {
 		var out struct {
 			Tags []struct{ Key, Value string } `xml:"TagSet>Tag"`

@@ -28,6 +28,7 @@ func (s *Source) Settings(ctx context.Context, run *migrate.Run, b migrate.Bucke
 		case err != nil && name == "versioning":
 			return settings, err
 		case err != nil:
+			// A nil document leaves the target's setting unchanged, whereas a missing one deletes it.
 			settings.Documents[name] = nil
 			run.Skip("setting", b.Name+"?"+name, "could not be read: "+err.Error())
 		default:
@@ -114,6 +115,7 @@ func (e *element) clean(setting string, removed func(what string)) {
 	}
 	e.Children = slices.DeleteFunc(e.Children, func(c *element) bool {
 		c.clean(setting, removed)
+		// A case that does not return removes the element, and reports that if it sets what.
 		what := ""
 		switch name := c.XMLName.Local; name {
 		case "ExpiryUpdatedAt", "IsTruncated":
@@ -132,6 +134,7 @@ func (e *element) clean(setting string, removed func(what string)) {
 			}
 			what = fmt.Sprintf("the transition to the tier %q", class)
 		case "Rule":
+			// Remove a lifecycle rule that has no action left.
 			return setting == "lifecycle" && !slices.ContainsFunc(c.Children, func(action *element) bool {
 				return !slices.Contains([]string{"ID", "Status", "Filter", "Prefix"}, action.XMLName.Local)
 			})
@@ -143,6 +146,7 @@ func (e *element) clean(setting string, removed func(what string)) {
 		}
 		return true
 	})
+	// The two names are equal only if both elements are missing.
 	if setting == "lifecycle" && e.XMLName.Local == "Rule" && e.child("Filter").XMLName == e.child("Prefix").XMLName {
 		e.Children = append(e.Children, &element{XMLName: xml.Name{Local: "Filter"}}) // S3 needs one of the two
 	}

@@ -42,6 +42,7 @@ type client struct {
 func (c *client) session(ctx context.Context, refused string) (account, token string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// AuthUrl is empty if the user gave only a token, which cannot be renewed.
 	if a := c.auth; a.AuthUrl != "" && (!a.Authenticated() || a.AuthToken == refused) {
 		known := a.StorageUrl
 		err = a.Authenticate(ctx)
@@ -148,6 +149,7 @@ func (c *client) try(ctx context.Context, method, target string, refused *string
 	case code == http.StatusConflict:
 		return nil, errors.New("a segment or the target of a symlink is missing or has changed (status 409)")
 	case code == http.StatusUnauthorized && *refused == "":
+		// The token may have expired. Retry once with a new one.
 		*refused = token
 		fallthrough
 	case code >= http.StatusInternalServerError, code == http.StatusTooManyRequests, code == rateLimited:

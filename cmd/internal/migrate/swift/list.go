@@ -52,12 +52,14 @@ type stored struct {
 // List implements migrate.Source. Listings name expired objects, and give symlinks and dynamic large objects the size
 // 0. So List reads the headers of every version.
 func (s *Source) List(parent context.Context, _ migrate.Bucket, emit func(migrate.Key) error) error {
+	// The preceding call of Settings has stored this bucket's container.
 	c := s.current.Load()
 	group, ctx := errgroup.WithContext(parent)
 	group.SetLimit(inspectors)
 	var large sync.Mutex
 	inspect := func(key string, listed []stored) {
 		release := func() {}
+		// To bound memory, a key takes the lock once it exceeds manyVersions, and holds it until it is emitted.
 		grown := sync.OnceFunc(func() { large.Lock(); release = large.Unlock })
 		if len(listed) > manyVersions {
 			grown()
@@ -249,6 +251,7 @@ func parseTime(text string) time.Time {
 	if err != nil || len(text) != 16 || text[10] != '.' {
 		return time.Time{}
 	}
+	// The fraction has five digits, so a tick is 10 microseconds.
 	return time.UnixMicro(10 * ticks)
 }
 

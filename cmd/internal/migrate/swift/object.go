@@ -78,6 +78,7 @@ func (c *container) open(ctx context.Context, at resource, body bool) (*migrate.
 		err = c.checkOrigin(ctx, resp.Header)
 	}
 	var sizes []int64
+	// OpaqueETag marks a large object, which is verified by segment.
 	if err == nil && body && o.OpaqueETag {
 		sizes, err = c.segmentSizes(ctx, at, resp.Header)
 	}
@@ -103,6 +104,7 @@ func (c *container) checkOrigin(ctx context.Context, h http.Header) error {
 			return nil
 		}
 		other, err := c.head(ctx, resource{container: name})
+		// ".r:*" means publicly readable. ".rlistings" affects only listings, so ignore it.
 		acl := strings.ReplaceAll(other.Get("X-Container-Read"), ",.rlistings", "")
 		if err == nil && acl != ".r:*" && acl != strings.ReplaceAll(c.publicACL, ",.rlistings", "") ||
 			errors.Is(err, errNotFound) {

@@ -30,6 +30,7 @@ func (s *Source) Settings(ctx context.Context, run *migrate.Run, b migrate.Bucke
 	if err != nil {
 		return migrate.Settings{}, err
 	}
+	// List and Exists use this container until the next call of Settings.
 	s.current.Store(c)
 	return c.translate(b.Name, h), nil
 }
@@ -66,6 +67,7 @@ func texts(name string, values ...string) string {
 func (c *container) translate(bucket string, h http.Header) migrate.Settings {
 	c.documents = map[string][]byte{"lifecycle": nil} // known only after the listing
 	enabled := h.Get("X-Versions-Enabled")
+	// Native versioning sets this header, even when suspended. Legacy versioning names an archive container instead.
 	if c.versioned = enabled != ""; !c.versioned {
 		c.archive = unescape(h.Get("X-Versions-Location") + h.Get("X-History-Location"))
 	}
@@ -198,6 +200,7 @@ func referrers(host string) (patterns []string) {
 // setLifecycle makes a rule for each day on which objects expire.
 func (c *container) setLifecycle() {
 	days := slices.Sorted(maps.Keys(c.expiries))
+	// Drop the nil entry, which means "leave unchanged". Without an entry, rules from an earlier run are deleted.
 	delete(c.documents, "lifecycle")
 	if len(days) == 0 {
 		return

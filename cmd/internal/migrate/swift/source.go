@@ -64,6 +64,7 @@ func Open(ctx context.Context, address string, getenv func(string) string) (*Sou
 	if s.account, _, err = s.session(ctx, ""); err != nil {
 		return nil, fmt.Errorf("sign in to Swift: %.300q", err)
 	}
+	// The empty resource is the account itself.
 	if s.header, err = s.head(ctx, resource{}); err != nil {
 		return nil, fmt.Errorf("account %.300q: %w", s.account, err)
 	}

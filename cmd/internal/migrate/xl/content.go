@@ -72,6 +72,7 @@ func (v *Version) Content() (*Content, error) {
 func (c *Content) decryptETag() error {
 	const digits = 32
 	switch {
+	// An encrypted ETag is longer than an MD5. Multipart ETags, which have a dash, are not encrypted.
 	case c.key == nil || len(c.ETag) <= digits || strings.Contains(c.ETag, "-"):
 		return nil
 	case c.Encryption == SSEKMS: // clients see the end of the ciphertext
@@ -89,6 +90,7 @@ func (c *Content) decryptETag() error {
 // addChecksum adds the headers for the checksum that the client has sent, if MinIO would return that checksum.
 func addChecksum(h http.Header, encoded []byte) {
 	const multipart, fullObject, crc64 = 64, 512, 256
+	// The encoding is a varint of flags, the digest, and for multipart uploads the part count.
 	kind, n := binary.Uvarint(encoded)
 	for _, a := range []struct {
 		bit  uint64
@@ -152,6 +154,7 @@ func (b *body) openPart(p Part) (err error) {
 	case p.stored == 0:
 		b.reader = strings.NewReader("")
 		return nil
+	// In the old "fs" format, v.dir is one plain file that holds all parts.
 	case v.deployment.plain:
 		f, _, err := openFile(v.deployment.drives[0].root, v.dir)
 		if err != nil {

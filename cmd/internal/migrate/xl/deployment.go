@@ -76,6 +76,7 @@ func (d *Deployment) open(names []string) error {
 		if other, ok := seen[f.XL.This]; ok {
 			return fmt.Errorf("%s and %s are the same drive", other, name)
 		}
+		// Pools and erasure sets are identified by the ID of their first drive.
 		seen[f.XL.This], pools[f.XL.Sets[0][0]] = name, true
 		for _, ids := range f.XL.Sets {
 			sets[ids[0]] = cmp.Or(sets[ids[0]], &set{ids: ids})
@@ -159,6 +160,7 @@ func (d *Deployment) WalkIAM(visit func(name string, document []byte, err error)
 	const prefix = "config/iam"
 	return d.walk(d.drives, systemDir, prefix, d.damaged, func(o *Object) error {
 		data, err := o.content()
+		// A file that is not text is encrypted.
 		if err == nil && !utf8.Valid(data) {
 			data, err = d.key.decryptDocument(systemDir+"/"+o.Key, data)
 		}
@@ -213,6 +215,7 @@ func (d *Deployment) Settings(bucket string) (files map[string][]byte, err error
 
 // binDecoder returns a decoder for a file whose name ends with .bin.
 func binDecoder(data []byte) *decoder {
+	// The header is format 1 and version 1, as little-endian uint16s.
 	rest, ok := bytes.CutPrefix(data, []byte{1, 0, 1, 0})
 	if !ok {
 		return &decoder{err: errors.New("unknown format")}

@@ -87,6 +87,8 @@ func readJournal(r io.ReaderAt, size int64) ([]entry, error) {
 	if major != 1 || minor > 3 {
 		return nil, fmt.Errorf("unknown format %d.%d", major, minor)
 	}
+	// From format 1.1 on, the version list has a length prefix, so inline data need not be read. 1.2 adds a checksum,
+	// and 1.3 a header for each version.
 	need := size
 	if minor > 0 {
 		n, _, err := msgp.ReadBytesHeader(head[magic:])
@@ -155,6 +157,7 @@ func findInline(r io.ReaderAt, offset, size int64) map[uuid.UUID]extent {
 			offset+int64(length) > size {
 			break
 		}
+		// For "null", id stays uuid.Nil, the ID of the null version.
 		if id, err := uuid.ParseBytes(name); err == nil || string(name) == "null" {
 			found[id] = extent{offset: offset, length: int64(length)}
 		}

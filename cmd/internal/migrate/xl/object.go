@@ -77,6 +77,7 @@ func ParseJournal(content []byte) ([]Summary, error) {
 	return all, err
 }
 
+// purged reports whether a version is deleted, and is kept only until that deletion has been replicated.
 func purged(meta map[string]string) bool {
 	return meta[internal+"purgestatus"] != "" || meta["purgestatus"] != ""
 }
@@ -118,6 +119,7 @@ func (d *Deployment) readObject(at []location, bucket, dir string, damaged func(
 	for _, l := range at {
 		f, info, err := openFile(l.dir, journalFile)
 		if err == nil {
+			// Process one large xl.meta at a time, to bound memory.
 			if info.Size() > 256<<10 && !locked {
 				locked = true
 				d.large.Lock()
@@ -136,6 +138,7 @@ func (d *Deployment) readObject(at []location, bucket, dir string, damaged func(
 		}
 	}
 	o.elect(writes)
+	// A drive's failure matters only if no drive had a version, or the memory limit cut the list short.
 	if len(o.variants) == 0 || o.Memory > maxKeyMemory {
 		o.Err = failure
 	}
@@ -173,6 +176,7 @@ func (o *Object) add(writes map[write][]*Version, template *Version, dr *drive, 
 // elect sets Versions to the newest write of each version ID that is on a quorum of drives, using the metadata variant
 // with the most votes.
 func (o *Object) elect(writes map[write][]*Version) {
+	// Only the first variant of each write has shards, so this leaves one entry per write.
 	firsts := slices.DeleteFunc(slices.Clone(o.variants), func(v *Version) bool { return v.shards == nil })
 	slices.SortStableFunc(firsts, func(a, b *Version) int {
 		return cmp.Or(cmp.Compare(b.time, a.time), cmp.Compare(len(b.shards), len(a.shards)))

@@ -94,6 +94,7 @@ func (r *shardReader) readBlock() error {
 	if slices.ContainsFunc(pieces[:v.data], func(p []byte) bool { return p == nil }) {
 		for i := range pieces[:v.data] {
 			if pieces[i] == nil {
+				// An empty slice marks the piece as missing, and gives the decoder a buffer to rebuild it in.
 				pieces[i] = buffer(i)[:0]
 			}
 		}
@@ -118,6 +119,7 @@ func (r *shardReader) fileName(s shard) string {
 // readPiece fills buf with the checksum and the piece that v.shards[i] has of the next block.
 func (r *shardReader) readPiece(i int, buf []byte) (err error) {
 	s := r.v.shards[i]
+	// In a shard, each earlier block takes one checksum and one full-size piece.
 	offset := r.block * (highwayhash.Size + (r.v.block+r.v.data-1)/r.v.data)
 	switch {
 	case s.inline.offset > 0 && offset+int64(len(buf)) > s.inline.length:

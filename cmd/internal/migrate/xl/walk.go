@@ -168,6 +168,7 @@ func (w *walker) enter(parent []location, name, dir string) {
 // avoids keeping a set of names in memory.
 func (w *walker) handle(at, listed []location, e fs.DirEntry, dir string, children *sync.WaitGroup) {
 	name, regular := e.Name(), e.Type().IsRegular()
+	// Keys are directories, and enter has read xl.meta. The only file of interest is the legacy xl.json.
 	if !w.plain && (regular && name != "xl.json" || !e.IsDir() && name == journalFile) {
 		return
 	}
@@ -181,6 +182,7 @@ func (w *walker) handle(at, listed []location, e fs.DirEntry, dir string, childr
 	child := path.Join(dir, name)
 	switch {
 	case e.IsDir():
+		// Without a free slot, recurse in this goroutine. Waiting could deadlock, because parents hold slots.
 		select {
 		case w.slots <- struct{}{}:
 			children.Go(func() { w.enter(at, name, child); <-w.slots })
@@ -192,6 +194,7 @@ func (w *walker) handle(at, listed []location, e fs.DirEntry, dir string, childr
 	case regular:
 		w.emit(&Object{Key: dir, Err: errLegacy})
 	default:
+		// at[len(listed)] is the drive that is being listed.
 		w.report(at[len(listed)].dir.Name()+"/"+name, errors.New("a symbolic link or a special file"))
 	}
 }

@@ -73,6 +73,7 @@ func (d *Digest) Wait() {
 		runtime.Gosched() // let other runnable streams join the batch
 	}
 	batch := q.take(d, make([]*Digest, 0, lanes))
+	// Another stream has taken d into its batch, and signals when it is hashed.
 	if len(batch) == 0 {
 		<-d.done
 		return
@@ -113,6 +114,7 @@ func hashPending(batch []*Digest) {
 		}
 		step(active)
 	}
+	// Hash the rest without SIMD: partial blocks, and the tail of the longest stream.
 	for _, d := range batch {
 		d.md5.Write(d.pending)
 		d.pending = nil

@@ -87,6 +87,7 @@ func (s *Scratch) Use(ctx context.Context, account string, work func(context.Con
 		}
 	})
 	if err = work(working, w); err != nil && ctx.Err() == nil {
+		// If measure cancelled the work, report the exceeded limit instead of the cancellation.
 		return cmp.Or(context.Cause(working), err)
 	}
 	return err
@@ -123,6 +124,7 @@ func (w *Workspace) measure() {
 		w.stop(err)
 	case s.usedBy(w.account) > s.quotas.Limit(w.account, quota.ScratchBytes):
 		w.stop(s.quotas.Exceeded(w.account, quota.ScratchBytes))
+	// Below the hard floor, stop this task at once. Below the higher Bulk threshold, stop the largest.
 	case space.Above(diskspace.Floor) < 0:
 		w.stop(noSpaceError())
 	case space.Above(diskspace.Bulk) < 0:

@@ -65,7 +65,7 @@ func (s *Service) Assigned(ctx context.Context, host, id string) (*records.Insta
 	if err == nil {
 		i, _, err = records.GetInstance(r, bound.Account, id)
 	}
-	if !slices.Contains(i.AssignedTo(), host) { // it may have moved to another host between the two reads
+	if !slices.Contains(i.AssignedTo(), host) { // not found, or moved between the two reads
 		return nil, records.IgnoreNotFound(err)
 	}
 	return i, nil

@@ -17,6 +17,7 @@ func (m *hostMonitor) placeBalancers(ctx context.Context) (err error) {
 	if err := nets.CatchUp(ctx); err != nil {
 		return err
 	}
+	// A frontend is a load balancer's set of network interfaces, one per node.
 	all, load, err := nets.UnsettledFrontends(ctx, m.keepsHost)
 	if err != nil {
 		return err
@@ -54,6 +55,7 @@ func (m *hostMonitor) spread(f *network.Frontend, load map[string]int) []string 
 func (m *hostMonitor) chooseNodeHost(
 	f *network.Frontend, nodes []network.FrontendNode, k int, load map[string]int,
 ) (best string) {
+	// Count the other nodes on each host. The -1 cancels out nodes[k] itself.
 	others := map[string]int{nodes[k].Host: -1}
 	for _, n := range nodes {
 		others[n.Host]++
@@ -67,6 +69,8 @@ func (m *hostMonitor) chooseNodeHost(
 		if slices.Contains(h.record.Zones, f.Zones[k]) {
 			distance = 0
 		}
+		// Costs compare lexicographically. The max ties the current host with any open one, so zone and spread decide
+		// first.
 		cost := [...]int{max(rank, rankOpen), distance, others[id], rank, load[id]}
 		if best == "" || cmp.Or(slices.Compare(cost[:], least[:]), cmp.Compare(id, best)) < 0 {
 			best, least = id, cost

@@ -52,6 +52,7 @@ func (s *Service) digestHosts(ctx context.Context, _ controller.Singleton) (cont
 			b.IfRevision([]byte(records.HostRangesRow), old.Revision)
 			b.Put([]byte(records.HostRangesRow), ranges)
 		}
+		// Rewriting this empty row notifies its watchers that a host has changed.
 		b.Put([]byte(records.HostsChangedRow), nil)
 		return records.IgnoreNotFound(err)
 	})

@@ -35,9 +35,11 @@ func (s *Service) SetHost(ctx context.Context, h records.Host) (before records.H
 			return err
 		}
 		h := h
+		// The operator and the coordinator own these fields, so the host cannot overwrite them.
 		h.Cordoned, h.Draining, h.Removed, h.DrainedAt, h.LostAt = before.Cordoned, before.Draining, before.Removed,
 			before.DrainedAt, before.LostAt
 		h.BootID = cmp.Or(before.BootID, h.BootID)
+		// Only SetHostState brings a lost host back.
 		if before.State == records.HostLost {
 			h.State = records.HostLost
 		}
@@ -95,6 +97,7 @@ func (s *Service) CordonHost(ctx context.Context, id string, closed bool) error 
 func (s *Service) DrainHost(ctx context.Context, id string, again bool) error {
 	return s.changeHost(ctx, id, func(h *records.Host) {
 		if again || !h.Draining {
+			// DrainedAt identifies the drain, so it must increase even if the clock does not.
 			h.Cordoned, h.Draining, h.DrainedAt = true, true, max(records.Millis(time.Now()), h.DrainedAt+1)
 		}
 	})

@@ -42,6 +42,7 @@ func (s *Service) ReportVariables(ctx context.Context, seen *records.Instance, v
 		row := records.InstanceRow(i.Account, i.ID) // without the assignment, as in Delay
 		b.IfRevision(row, rev)
 		b.Put(row, records.Schema.Encode(i))
+		// Imaging is the ID of the image being created from the instance.
 		if i.Imaging == "" {
 			return nil
 		}
@@ -107,13 +108,16 @@ func (s *Service) ReportAttachment(
 	return s.reportVolumes(ctx, account, []string{observed.Volume}, func(tx *records.Tx, d *records.Volume) error {
 		return tx.UpdateInstance(instance, func(i *records.Instance) error {
 			switch disk := i.Attachment(d.ID); {
+			// The report is stale.
 			case !d.AttachedTo(instance) || disk == nil || disk.State != observed.State:
 			case !has:
 				i.Disks = slices.DeleteFunc(i.Disks, func(x records.Disk) bool { return x.Volume == d.ID })
 				d.Detach(instance)
+			// The detach did not take effect.
 			case disk.Leaving():
 				disk.State = records.Busy
 			default:
+				// An empty state means attached.
 				disk.State = ""
 			}
 			return nil
@@ -135,6 +139,7 @@ func (s *Service) ReportInterface(
 		}
 		i.InterfaceChanges = slices.Delete(i.InterfaceChanges, n, n+1)
 		if has {
+			// An empty state means attached.
 			return tx.Network().SetAttachmentState(c.Interface, c.Attachment, "")
 		}
 		return tx.Network().Detach(c.Interface, c.Attachment)

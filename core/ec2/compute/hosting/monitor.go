@@ -98,6 +98,7 @@ func (m *hostMonitor) host(id []byte) *watchedHost {
 
 // put applies a changed row. Decoding errors are ignored here, because listing the hosts reports them.
 func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
+	// All the prefixes in the switch have the same length.
 	split := min(len(key), len(records.HostPrefix))
 	rest := key[split:]
 	switch string(key[:split]) {
@@ -107,6 +108,7 @@ func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
 			return
 		}
 		m.changed = m.changed || h.lease.Expired // the host may be usable again
+		// A last-minute renewal while many hosts are late suggests overload rather than host failures.
 		late := !h.lease.Expired && h.lease.Millis > 0 && h.silent > h.length()*3/4
 		h.lease, h.revision, h.renewed, h.silent = records.HostLease{}, revision, true, 0
 		if records.Schema.Decode(value, &h.lease) == nil && late && !h.lease.Expired && m.late >= manyOverdue {
@@ -173,6 +175,7 @@ func (m *hostMonitor) tick(now time.Time) (ended map[string]kv.Index, next time.
 	var overdue []string
 	leases, late := 0, 0
 	for id, h := range m.hosts {
+		// A host that never had a lease is skipped, unless it was removed and must be marked lost.
 		if h.lease.Expired || h.lease.Millis == 0 && !h.removed {
 			continue
 		}
@@ -188,6 +191,7 @@ func (m *hostMonitor) tick(now time.Time) (ended map[string]kv.Index, next time.
 			overdue = append(overdue, id)
 		}
 	}
+	// The signs of overload: a recent tick ran late, most hosts are late, or late hosts are coming back.
 	overloaded := now.Sub(m.starved) < settleTime ||
 		late >= manyOverdue && late > leases*3/4 || now.Sub(m.returned) < settleTime
 	ended, m.late = map[string]kv.Index{}, late

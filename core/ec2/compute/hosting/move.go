@@ -59,6 +59,7 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 	}
 	for _, i := range controller.RoundRobin(slices.Concat(moving, staying), instanceAccount) {
 		free := len(moving) < maxMoves || len(accounts) < maxMoves && !accounts[i.Account]
+		// A matching FailedDrain means that the instance already failed to move during this drain.
 		if !free || i.MoveTo != "" || i.FailedDrain == h.DrainedAt {
 			continue
 		}
@@ -66,6 +67,7 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 			if i.State != records.Running && i.State != records.Stopped || i.Imaging != "" || i.DevicesChanging() {
 				return false, nil
 			}
+			// why is the reason that the instance must stay, or "" if the move has begun.
 			why, err := placement.BeginMove(tx, i)
 			if why == "" {
 				moving, accounts[i.Account] = append(moving, i), true
@@ -122,6 +124,7 @@ func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why 
 		}
 		i.Enter(records.Stopping, tx.Now)
 		i.Desired, i.Restart = records.Stopped, true
+		// Invalidate the live migration attempt, so that a late FinishMove has no effect.
 		i.MoveNumber++
 		i.Reason, i.TransitionReason = records.NewReason(records.ReasonScheduledStop,
 			"Stopped for host maintenance; it will restart on another host"), records.ReasonScheduledStop

@@ -31,6 +31,7 @@ func (m *hostMonitor) placeNATGateways(ctx context.Context, now time.Time) (resu
 	}
 	for _, g := range controller.RoundRobin(gateways, func(g *network.NATGateway) string { return g.Account }) {
 		host := m.chooseHost(servicePlacement(g.Placement()), load)
+		// ServedBy is empty until a host has first reported the gateway in service.
 		isNew, age := g.ServedBy == "", now.Sub(g.Created)
 		switch {
 		case isNew && host == "" && age > natHostTimeout:

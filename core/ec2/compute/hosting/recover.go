@@ -85,11 +85,14 @@ func (s *Service) reconcileLostHost(ctx context.Context, h *records.HostUsage, a
 	}
 	for _, i := range controller.RoundRobin(all, instanceAccount) {
 		switch {
+		// The instance was migrating to the lost host.
 		case i.Host != h.ID:
 			err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
 				return true, placement.CancelMove(tx, i)
 			}))
 		case i.State == records.Stopped: // it changes its host when it is started
+		// The guest is known to be off: fencing stops it before the lease expires, and a removed host is off
+		// permanently.
 		case i.Fenced || h.Removed:
 			err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
 				now, err := records.GetHost(tx.View, i.Host)
@@ -168,6 +171,7 @@ func (s *Service) RecoveryHosts(ctx context.Context, instances []*records.Instan
 			}
 			free := *i
 			free.Placement = records.Placement{} // recovery ignores placement groups
+			// Capacity is needed only if the instance should run and no move has already reserved it there.
 			if to != "" &&
 				(i.Desired != records.Running || i.MoveTo == to || placement.Reserve(tx, &free, to, nil) == nil) {
 				hosts[i.ID] = to

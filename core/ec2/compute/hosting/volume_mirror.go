@@ -81,6 +81,7 @@ func (s *Service) ResolveMirror(ctx context.Context, account, id string, keepMir
 		case !d.InSync && !acceptDataLoss:
 			return refuse("has a stale mirror, which lacks writes; add --accept-data-loss to keep it anyway")
 		}
+		// true treats the old primary copy as lost.
 		d.PromoteMirror(true)
 		d.Error, d.FailedOver = "", true
 		tx.NotifyHost(i)
@@ -97,6 +98,8 @@ func (s *Service) VolumeMoved(ctx context.Context, observed *records.Volume) err
 		if err != nil {
 			return false, err
 		}
+		// Hand over only if the placement is unchanged, the mirror is in sync and up, and no deletion or snapshot is
+		// pending.
 		if d.PlacementEpoch != observed.PlacementEpoch || !d.Moving || d.MirrorState() != records.MirrorInSync ||
 			d.Deleting || len(d.PendingSnapshots) > 0 || hosts[d.MirrorHost].State != records.HostUp {
 			return false, records.HostsChangedError(d)
@@ -128,6 +131,7 @@ func (s *Service) LayerAdded(ctx context.Context, observed *records.Volume, n ui
 // the number of the host's volumes, and whether any of them waits for the host of its mirror.
 func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, waiting bool, failed error) {
 	ctx = withReserve(ctx)
+	// all collects the volumes to fail over, and gone those with no usable copy left.
 	var all, gone []*records.Volume
 	failed = s.store.View(ctx, func(v kv.View) error {
 		volumes, err := s.store.VolumesOn(v, host)
@@ -142,7 +146,9 @@ func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, wa
 		for _, d := range volumes {
 			count++
 			switch {
+			// The lost host held only the mirror.
 			case d.Host != host:
+			// Protected means that the volume has an in-sync mirror.
 			case d.Protected() && hosts[d.MirrorHost].State == records.HostUp:
 				all = append(all, d)
 			case hosts[host].Removed && (!d.Protected() || hosts[d.MirrorHost].Removed):

@@ -169,6 +169,7 @@ func (s *Service) VolumeFilled(ctx context.Context, observed *records.Volume, to
 	return s.reportVolume(ctx, observed, func(tx *records.Tx, d *records.Volume) error {
 		d.FinishFill()
 		d.Top, d.Bottom, d.Unmerged = top, bottom, true
+		// Trigger garbage collection, since the source snapshot's chunks may now be unused.
 		tx.PutOnce([]byte(records.FreeChunksRow), nil)
 		return nil
 	})
@@ -247,6 +248,7 @@ func (s *Service) VolumesFrozen(
 // VolumeMerged records that observed's frozen layers have been merged.
 func (s *Service) VolumeMerged(ctx context.Context, observed *records.Volume) error {
 	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
+		// A layer allocated since observed was read still needs merging.
 		d.Unmerged = d.Unmerged && d.Layer != observed.Layer
 		return nil
 	})

@@ -143,6 +143,7 @@ func (s *Service) AddImage(
 	if err == nil {
 		return img, nil
 	}
+	// The image may have been committed, so its objects must stay.
 	if errors.Is(err, kv.ErrUnknownOutcome) {
 		return nil, err
 	}
@@ -215,6 +216,7 @@ func (s *Service) ImageNamed(ctx context.Context, account, name string) (img *re
 func (s *Service) nameIsFree(ctx context.Context, account, name string) error {
 	return s.store.View(ctx, func(v kv.View) error {
 		var b kv.Batch
+		// Dry run with a placeholder image: the batch is discarded.
 		return addImage(v, &b, &records.Image{ID: "ami-", Account: account, Name: name})
 	})
 }

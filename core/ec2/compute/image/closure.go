@@ -57,6 +57,8 @@ func (s *Service) transferUnusedToSystem(ctx context.Context, account string) (d
 	err = s.store.Update(ctx, "compute.RemoveAccount", func(v kv.View, b *kv.Batch) error {
 		page, err := s.store.UnusedImages(v, account, "", perCommit)
 		for _, img := range page {
+			// Keep only the object keys. Deregistered is set to the distant past, so no visibility period delays
+			// deletion.
 			rest := &records.Image{ID: img.ID, Account: quota.SystemAccount, Deregistered: 1}
 			rest.Source.Disk.Key, rest.Source.Kernel.Key = img.Source.Disk.Key, img.Source.Kernel.Key
 			rest.Source.Initrd.Key = img.Source.Initrd.Key

@@ -170,6 +170,7 @@ func (s *Service) CreateImage(
 			if await, err = s.snapshotDisks(ctx, tx, who, i, img, in, whenOff); err != nil {
 				return err
 			}
+			// Imaging asks the host to shut the guest down for the snapshots. The call does not wait for that.
 			if whenOff {
 				await, i.Imaging = nil, img.ID
 			}
@@ -215,6 +216,7 @@ func (s *Service) snapshotDisks(
 	f := records.Freeze{WhenOff: whenOff}
 	for n := range all {
 		switch r, d := &all[n], volumes[all[n].Snapshot]; {
+		// The mapping comes from the request, not from an attached volume.
 		case d == nil:
 			img.Disks[n], err = mapExisting(tx, r)
 		case *r.SizeGiB < d.SizeGiB:
@@ -268,6 +270,7 @@ func (s *Service) CopyImage(ctx context.Context, who iam.Principal, in *CopyImag
 	err = s.store.Update(ctx, "compute.CopyImage", func(v kv.View, b *kv.Batch) error {
 		createdIDs, repeated, err := in.Token.Lookup(v)
 		if err != nil || repeated {
+			// createdIDs holds the one image ID, or nothing after an error.
 			id = strings.Join(createdIDs, "")
 			return err
 		}
@@ -337,6 +340,7 @@ func (s *Service) DeprecateImage(ctx context.Context, account, id string, at tim
 	return s.changeImage(ctx, "compute.DeprecateImage", account, id, func(
 		_ kv.View, b *kv.Batch, img *records.Image,
 	) error {
+		// The zero time has negative Unix milliseconds, and is stored as 0.
 		img.Deprecated = max(records.Millis(at.Round(time.Minute)), 0)
 		b.Put(records.ImageRow(id), records.Schema.Encode(img))
 		return nil

@@ -39,6 +39,7 @@ func (s *Service) Export(
 	t.ID, t.Account, t.Principal, t.Status, t.Created =
 		t.Image, who.AccountID, s.iam.SerializePrincipal(&who), records.ImportActive,
 		records.Millis(time.Now())
+	// An empty Format means CreateStoreImageTask, whose task is identified by the image ID.
 	if t.Format != "" {
 		t.ID = ids.New(ids.ExportImageTask)
 	}
@@ -148,6 +149,7 @@ func (s *Service) changeExport(ctx context.Context, account, id string, f func(*
 			return errs.New(errs.Conflict, records.WrongState, "The task '%s' has ended.", id).On(id)
 		}
 		f(t)
+		// Only BundleInstance tasks have an Instance.
 		if t.Instance != "" {
 			t.Updated = records.Millis(time.Now())
 		}
@@ -168,6 +170,7 @@ func (s *Service) forgetExports(ctx context.Context) error {
 			}
 			b.IfRevision(row, rev)
 			b.Delete(row)
+			// A store task shares its image's ID, so those tags belong to the image.
 			if t.ID != t.Image {
 				tags.Delete(b, t.Account, t.ID)
 			}
@@ -185,6 +188,7 @@ func (s *Service) reconcileExport(ctx context.Context, key string) (controller.R
 	}
 	t := new(records.Export)
 	if active, err := read(ctx, t); !active {
+		// A finished BundleInstance task leaves a temporary image.
 		if err == nil && t.Instance != "" {
 			err = s.dropBundleImage(ctx, t)
 		}
@@ -196,6 +200,7 @@ func (s *Service) reconcileExport(ctx context.Context, key string) (controller.R
 	if img, err := s.Image(ctx, t.Account, t.Image); err == nil && img.State == records.ImagePending {
 		return controller.Result{AgainAfter: time.Second}, nil // the snapshot of a bundle task is being taken
 	}
+	// Run the export, and cancel it if the task stops being active.
 	return controller.Result{}, controller.While(ctx,
 		func(ctx context.Context) (bool, error) { return read(ctx, new(records.Export)) },
 		func(ctx context.Context) error { return s.runExport(ctx, t) })
@@ -277,6 +282,7 @@ func (s *Service) packDisk(
 	}
 	defer func() { err = errors.Join(err, f.Close(), diskfile.Remove(f.Name())) }()
 	have := "raw"
+	// An imported disk is a single object. Other snapshots are restored block by block into a raw file.
 	if p.Disk.Key != "" {
 		have, err = img.Source.Format, s.withBlob(ctx, p.Disk, func(body io.Reader, _ int64) error {
 			_, err := io.Copy(f, diskfile.ContextReader(ctx, body))

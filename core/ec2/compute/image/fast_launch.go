@@ -79,6 +79,7 @@ func (s *Service) WarmImage(ctx context.Context, id string) (img *records.Image,
 			return records.IgnoreNotFound(err)
 		}
 		img, root = found, &records.Volume{SizeGiB: found.SizeGiB, Origin: records.Origin{Base: found.Source.Disk}}
+		// An imported image has a disk object instead of snapshots.
 		if len(img.Disks) == 0 {
 			return nil
 		}

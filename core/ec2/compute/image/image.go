@@ -114,6 +114,7 @@ func (s *Service) Remove(v kv.View, b *kv.Batch, img *records.Image) error {
 	img.Deregistered = records.Millis(time.Now())
 	b.Put(records.UnusedImageRow(img.ID), records.Schema.Encode(img))
 	tags.Delete(b, img.Account, img.ID)
+	// An imported image has a synthetic snapshot, which disappears with it.
 	if len(img.Disks) == 0 {
 		tags.Delete(b, img.Account, img.Snapshot)
 	}
@@ -412,7 +413,9 @@ func (s *Service) neededBlobs(v kv.View, deregistered []*records.Image) (map[nee
 			add(p.Account, p.Disk.Key)
 		}
 		users, err := records.Users(v, img.ID)
+		// Search twice: the owner's resources decide the quota charge, and everyone's decide deletion.
 		for account, among := range map[string][]string{img.Account: {img.Account}, anyAccount: users} {
+			// A search can stop once all of the image's objects are known to be needed.
 			settled := func() bool {
 				free := func(b *records.Blob) bool { return !needed[need{account, b.Key}] }
 				return needed[need{account, img.ID}] || !slices.ContainsFunc(img.OwnBlobs(), free)

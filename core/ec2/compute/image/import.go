@@ -154,6 +154,7 @@ func (s *Service) Imports(
 	err := s.store.View(ctx, func(v kv.View) error {
 		all = nil
 		err := records.Scan(v, records.ImportPrefix+account+string(kind), func(_ []byte, t *records.Import) error {
+			// The internal tasks of RegisterImage are hidden.
 			if !t.Register {
 				all = append(all, t)
 			}
@@ -197,6 +198,7 @@ func (s *Service) CancelImport(ctx context.Context, account, id, why string) (be
 
 // dropPending removes the image of a task that failed or was cancelled.
 func (s *Service) dropPending(v kv.View, b *kv.Batch, t *records.Import) error {
+	// Snapshot and volume imports have no image.
 	if err := s.dropImported(v, b, t); err != nil || t.Image == "" {
 		return err
 	}

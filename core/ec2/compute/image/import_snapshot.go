@@ -93,6 +93,8 @@ func (s *Service) convertSnapshot(ctx context.Context, t *records.Import, id, pa
 func (s *Service) convertSet(
 	ctx context.Context, who iam.Principal, t *records.Import, img *records.Image, paths []string,
 ) (format string, err error) {
+	// Stored holds the mappings of a restored image. Otherwise each disk gets one, with its path as a placeholder
+	// snapshot ID.
 	img.Disks = t.Stored
 	if len(t.Stored) == 0 {
 		for n := range paths {

@@ -73,6 +73,7 @@ func (s *Service) unpack(ctx context.Context, u *unpacked, body io.Reader) (err 
 		return s.unpackDisk(ctx, u, r)
 	}
 	archive, before := tar.NewReader(r), len(u.disks)
+	// described is the number of disks that the OVF file lists.
 	described := 0
 	for range maxEntries {
 		entry, err := archive.Next()

@@ -33,6 +33,7 @@ func (s *Service) reconcileImport(ctx context.Context, key string) (controller.R
 			return controller.Result{AgainAfter: delay}, nil
 		}
 	}
+	// Run the import, and cancel it if the task stops being active.
 	return controller.Result{}, controller.While(ctx,
 		func(ctx context.Context) (bool, error) { return read(ctx, new(records.Import)) },
 		func(ctx context.Context) error { return s.runImport(ctx, t) })
@@ -72,6 +73,7 @@ func (s *Service) runImport(ctx context.Context, t *records.Import) error {
 		var disks []records.Mapping
 		if failure == nil && img != nil {
 			if disks, failure = mapAll(s.store.Begin(v, b, t.Account), compute.RequestsOf(img.Disks)); failure != nil {
+				// Discard what mapAll added before it failed.
 				*b = kv.Batch{}
 			}
 		}
@@ -82,9 +84,11 @@ func (s *Service) runImport(ctx context.Context, t *records.Import) error {
 		now.End(records.ImportCompleted, "", time.Now())
 		now.Format, now.Volume = format, t.Volume
 		b.Put(row, records.Schema.Encode(now))
+		// The snapshot of a volume import was only temporary.
 		if t.Volume != nil {
 			return s.dropImported(v, b, now)
 		}
+		// A snapshot import has no image to update.
 		if img == nil {
 			return nil
 		}
@@ -141,12 +145,14 @@ func (s *Service) fetchImport(
 		format, err = s.fetchVolume(ctx, who, t, u)
 		return nil, format, err
 	}
+	// The task imports an image, not a single snapshot.
 	if t.Snapshot == "" {
 		if img, err = s.Image(ctx, t.Account, t.Image); err != nil {
 			return nil, "", err
 		}
 		img.Source.Disk = records.Blob{} // an earlier attempt may have set it; see announceObject
 		u.image, u.boot = img.ID, img.Source.BootFiles()
+		// ImportImage and the restore of a stored image accept several disks. RegisterImage accepts one.
 		if !t.Register || len(t.Stored) > 0 {
 			u.most = compute.MaxDisks
 		}
@@ -173,6 +179,7 @@ func (s *Service) fetchImport(
 	settings, err := s.compute.Settings(ctx, t.Account)
 	switch {
 	case err != nil:
+	// unpack removes each expected boot file from u.boot as it finds it.
 	case len(u.boot) > 0:
 		err = badArchive("its kernel or its initrd is missing")
 	case img == nil:

@@ -22,6 +22,7 @@ func (s *Service) SetProtection(ctx context.Context, account, id, protection str
 			return errs.New(errs.Conflict, records.ImageUnavailable,
 				"The image ID '%s' is not available: it is %s.", id, img.State).On(id)
 		}
+		// Use the upper bound of the clock, so that skew cannot shorten the cooldown.
 		now := s.store.Time().Latest
 		if img.Protection == records.ProtectedWithCooldown && protection != img.Protection {
 			img.ProtectedUntil = records.Millis(now.Add(cooldown))

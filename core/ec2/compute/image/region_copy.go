@@ -98,6 +98,7 @@ func (o *offer) valid() bool {
 		return false
 	}
 	for n, m := range o.Disks {
+		// An instance store mapping must have no EBS fields.
 		if m.Virtual != "" {
 			if m != (records.Mapping{Device: m.Device, Virtual: m.Virtual}) {
 				return false

@@ -9,6 +9,7 @@ import (
 
 // Simulated returns the description and the only part of the image for simulated instances. No guest boots from it.
 func Simulated() (Spec, Part) {
+	// A tag key that names a public SSM parameter makes that parameter resolve to the image; see ImageParameters.
 	var parameters tags.Set
 	for _, name := range slices.Sorted(slices.Values(AmazonLinuxParameters("x86_64"))) {
 		parameters = append(parameters, tags.Tag{Key: name})

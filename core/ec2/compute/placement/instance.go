@@ -67,6 +67,7 @@ func PickHost(tx *records.Tx, i *records.Instance, diskGiB int) error {
 	h := &tx.Hosts[n]
 	h.Take(r)
 	i.Host = h.ID
+	// If the request left the zone open, a host that serves only one zone decides it.
 	if i.Zone == "" && len(h.Zones) == 1 && len(tx.Zones()) > 1 {
 		i.Zone = h.Zones[0]
 	}
@@ -130,6 +131,7 @@ func PlaceStart(tx *records.Tx, i *records.Instance) error {
 		return err
 	}
 	if _, unfit := schedule.Pick([]schedule.Host{*h}, r); unfit != nil && own.State == records.HostUp {
+		// An empty why means that a move has begun. Otherwise fall back to the current host.
 		if why, err := BeginMove(tx, i); why == "" || err != nil {
 			return err
 		}
@@ -148,6 +150,7 @@ func JoinGroup(tx *records.Tx, i *records.Instance, p records.Placement) (err er
 	if p.Partition < 0 || p.Partition > g.Partitions {
 		return records.InvalidValuef("The placement group has no partition %d.", p.Partition)
 	}
+	// Partitions count from 1. If none was requested, choose the least used.
 	if p.Partition == 0 && g.Partitions > 0 {
 		used := make([]int, g.Partitions)
 		for _, at := range g.Places {

@@ -26,6 +26,7 @@ func RecoveryHost(tx *records.Tx, i *records.Instance) (host string, err error) 
 		if d.Host != i.Host {
 			continue
 		}
+		// Every volume needs an in-sync mirror, all on the same host.
 		if !d.Protected() || host != "" && d.MirrorHost != host {
 			return "", nil
 		}
@@ -107,6 +108,7 @@ func BeginMove(tx *records.Tx, i *records.Instance) (why string, err error) {
 	if r.Prefer, err = RecoveryHost(tx, i); err != nil {
 		return "", err
 	}
+	// A stopped instance needs only disk space.
 	if !i.Active() {
 		r.VCPUs, r.MemoryMiB = 0, 0
 	}

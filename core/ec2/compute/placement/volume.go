@@ -54,6 +54,7 @@ func (all HostsByID) pick(tx *records.Tx, d *records.Volume, preferred ...string
 		if !all.canMirror(h.ID, d) {
 			return false, nil
 		}
+		// Rendezvous hashing: the highest hash wins.
 		if rank := sha256.Sum256([]byte(seed + h.ID)); string(rank[:]) > highest {
 			best, highest = h.ID, string(rank[:])
 		}
@@ -96,8 +97,10 @@ func PlaceVolume(tx *records.Tx, d *records.Volume, i *records.Instance) (err er
 	hosts, err := ReadHosts(tx.View, d.Host, d.MirrorHost, together)
 	switch {
 	case err != nil, d.Error != "", d.Deleting, d.Diverged: // keep the mirror: it may be the only good copy
+	// The volume follows its instance. true marks the copy as the destination of a volume move.
 	case i != nil && i.Host != d.Host:
 		d.SetMirrorHost(i.Host, true)
+	// The instance is migrating, and the volume switches hosts together with it.
 	case i != nil && i.MoveTo != "" && len(d.OtherInstances) == 0:
 		d.SetMirrorHost(i.MoveTo, false)
 	case i == nil && hosts[d.Host].Draining:
@@ -137,6 +140,7 @@ func MoveVolumeToInstance(tx *records.Tx, d *records.Volume, i *records.Instance
 	switch hosts, err := ReadHosts(tx.View, d.Host, i.Host); {
 	case err != nil:
 		return err
+	// d.Instance is the first attachment, so a different ID means that another instance shares the volume.
 	case d.Instance != i.ID && d.MirrorHost != "":
 		return records.VolumeMovingError(d)
 	case d.Host == i.Host:

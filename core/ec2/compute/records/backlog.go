@@ -69,6 +69,7 @@ func ProgressOf(value []byte) (p Progress, err error) {
 			break
 		}
 		switch string(name) {
+		// These are the MessagePack keys of the Instance fields.
 		case "st":
 			rest, err = p.State.UnmarshalMsg(rest)
 		case "ho":
@@ -87,6 +88,7 @@ func ProgressOf(value []byte) (p Progress, err error) {
 // has the reason RequestLimitExceeded. The largest backlog counts only against its own account, so that a single
 // account cannot get the others throttled.
 func (s *Store) AdmitStarts(ctx context.Context, account string, n int) error {
+	// capacity is nil on a compute-only node.
 	for waited := time.Duration(0); s.capacity != nil && !s.admits(account, n); waited += backlogTick {
 		if waited >= backlogWait || ctx.Err() != nil {
 			return errs.New(errs.Unavailable, controlstore.TooManyConflicts, "Request limit exceeded.")
@@ -133,6 +135,7 @@ func (s *Store) admits(account string, n int) bool {
 	if behind && b.byAccount[account]+n > max(MaxBacklog/(len(b.byAccount)+1), 1) {
 		return false
 	}
+	// Count the admitted starts until the next recount, so that concurrent calls cannot all pass.
 	b.byAccount[strings.Clone(account)] += n
 	return true
 }

@@ -82,6 +82,7 @@ func (x *capacityIndex) apply(commit kv.Event) {
 }
 
 func (x *capacityIndex) put(key, value []byte) {
+	// All the prefixes in the switch have the same length.
 	split := min(len(key), len(HostPrefix))
 	rest := key[split:]
 	switch string(key[:split]) {
@@ -185,7 +186,9 @@ func (tx *Tx) LoadCandidates(good func(*schedule.Host) bool) error {
 		}
 	}
 	hostsFor := func(instances int64) int { return poolHosts * int(1+max(instances, 0)/instancesPerPool) }
+	// tx.deltas holds the number of instances that this transaction has added so far.
 	missing := hostsFor(tx.deltas[string(row)]) - have
+	// fewGood means that an earlier search came up short, so another would not help.
 	if missing <= 0 || tx.fewGood && have > 0 {
 		return nil
 	}
@@ -212,6 +215,7 @@ func (tx *Tx) LoadCandidates(good func(*schedule.Host) bool) error {
 				own = append(own, &x.hosts[at])
 			}
 		}
+		// If the pool has too few usable hosts, extend it with the emptiest of a random sample.
 		growth := max(min(size-len(own), missing), 0)
 		sampled := max(growth, min(sampledHosts*growth, len(x.hosts)/2))
 		others := x.sample(fmt.Sprint(tx.Account, len(pool)), sampled, func(h *schedule.Host) bool {

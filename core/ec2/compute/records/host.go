@@ -154,9 +154,11 @@ func (tx *Tx) LoadHosts() error {
 func (tx *Tx) FindPair(seed string, accept func(*Host) (bool, error)) (all bool, err error) {
 	it := tx.View.Scan(PrefixRange(HostPrefix))
 	defer func() { err = errors.Join(err, it.Close()) }()
+	// Count just enough rows to tell whether the region has more than fewHosts.
 	for n, ok := 1, !tx.manyHosts && it.First(); ok && !tx.manyHosts; n, ok = n+1, it.Next() {
 		tx.manyHosts = n > fewHosts
 	}
+	// In a small region missing never reaches 0, so all hosts are visited.
 	start, missing := []byte(HostPrefix), fewHosts+1
 	if tx.manyHosts {
 		start, missing = HostRow(placeOf(seed)), 2

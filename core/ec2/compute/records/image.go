@@ -137,6 +137,7 @@ func (img *Image) Mappings() []Mapping {
 	if len(img.Disks) > 0 || !img.IsMachine() {
 		return img.Disks
 	}
+	// An imported image stores no mappings, so synthesize its root device.
 	return []Mapping{{Device: img.RootName, Snapshot: img.Snapshot, SizeGiB: img.SizeGiB, Type: DefaultVolumeType,
 		Delete: true}}
 }

@@ -29,6 +29,7 @@ const (
 // [Store.Close]. It must precede all other calls.
 func (s *Store) OpenIndex(ctx context.Context, log *slog.Logger) (err error) {
 	s.index, err = controlstore.OpenIndex(ctx, s.kv, log, "images and snapshots", s.indexers())
+	// A compute-only node has only a subset of the rows, and keeps no capacity index.
 	if err == nil && !s.HasShare() {
 		if s.capacity, err = openCapacity(ctx, s.kv, log); err != nil {
 			s.index.Close()
@@ -175,6 +176,7 @@ func (s *Store) EachImage(ctx context.Context, sel Selection, f func(*Image, tag
 			case err != nil:
 				return true, IgnoreNotFound(err)
 			case img.Recycled || img.Deregistered != 0:
+				// Skip the image unless its owner asked for it by ID.
 				return sel.IDs == nil || img.Account != sel.Account || f(img, nil), nil
 			case !s.ImageVisible(img, sel.Account):
 				return true, nil
@@ -203,6 +205,7 @@ func (s *Store) EachSnapshot(ctx context.Context, sel Selection, f func(*Snapsho
 // visibleSnapshot returns a snapshot and the revision of its row, or nil if the account cannot see such a snapshot.
 func (s *Store) visibleSnapshot(v kv.View, account, id string) (*Snapshot, kv.Index, error) {
 	p, rev, err := GetSnapshot(v, id)
+	// The snapshot of an imported image has no row, and is derived from the image.
 	if errors.Is(err, kv.ErrNotFound) {
 		err = s.eachImageUnder(v, imagesUsing+id, func(img *Image, imageRevision kv.Index) error {
 			if imported := img.ImportedSnapshot(); imported != nil && imported.ID == id {

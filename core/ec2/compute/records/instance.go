@@ -97,6 +97,7 @@ func (i *Instance) reservedHosts() []string {
 		return nil
 	case i.MoveTo == "":
 		return []string{i.Host}
+	// It has not started yet, and will start only on the destination.
 	case i.State == Pending:
 		return []string{i.MoveTo}
 	}
@@ -197,6 +198,7 @@ func (tx *Tx) updateHosts(before, after *Instance) error {
 		tx.AddToCounter(string(usedMemoryRow(id)), int64(after.MemoryMiB), memory)
 	}
 	for _, id := range without(before.reservedHosts(), after.reservedHosts()) {
+		// The last argument, the limit, is ignored for a decrease.
 		tx.AddToCounter(string(usedVCPUsRow(id)), -int64(after.VCPUs), 0)
 		tx.AddToCounter(string(usedMemoryRow(id)), -int64(after.MemoryMiB), 0)
 	}

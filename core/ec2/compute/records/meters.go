@@ -73,6 +73,7 @@ func readHost(id string, value []byte) (meter.Reading, error) {
 	if err := Schema.Decode(value, &h); err != nil || h.State != HostLost {
 		return meter.Reading{}, err
 	}
+	// A reading with only Host set marks that host as lost.
 	return meter.Reading{Host: id}, nil
 }
 

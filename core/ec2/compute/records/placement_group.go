@@ -59,6 +59,7 @@ func (tx *Tx) FindGroup(p Placement) (*GroupInTx, error) {
 
 // updateGroups updates the instance counts of placement groups.
 func (tx *Tx) updateGroups(before, after *Instance) error {
+	// Skip the update if neither group membership nor hosts have changed. before is nil for a new instance.
 	if before != nil && before.Placement == after.Placement && after.State != Terminated &&
 		slices.Equal(before.reservedHosts(), after.reservedHosts()) {
 		return nil

@@ -165,6 +165,7 @@ func indexReservation(rest string, value []byte) ([]controlstore.Entry, error) {
 		return nil, err
 	}
 	all := entry(rest, slotsOn, r.Free...)
+	// Also list each host under the bare term, so that UnsettledReservations can enumerate the hosts with free slots.
 	for _, host := range termsOf("", r.Free) {
 		all = append(all, controlstore.Entry{ID: host, Terms: []string{slotsOn}})
 	}

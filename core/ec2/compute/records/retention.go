@@ -51,8 +51,10 @@ func RetentionDays(v kv.View, account, id string) (days int, err error) {
 // LockState returns the state of the rule's lock.
 func (r *Rule) LockState(now kv.Time) string {
 	switch {
+	// The rule was never locked.
 	case r.UnlockDays == 0:
 		return ""
+	// No unlock has been requested.
 	case r.Unlocks == 0:
 		return RuleLocked
 	case !now.Passed(Time(r.Unlocks)):

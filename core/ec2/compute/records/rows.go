@@ -34,7 +34,7 @@ const (
 	LeasePrefix      = "compute.l" // <host>
 	ImagePrefix      = "compute.m" // <image>
 	ImageNamePrefix  = "compute.n" // <account><image name>: image id
-	// <time><account><instance>: terminated instances, by the time when they are to be removed
+	// <time><account><instance>: terminated instances, by termination time
 	TerminatedPrefix = "compute.o"
 	GroupPrefix      = "compute.p" // <account>i<group>: PlacementGroup; <account>n<name>: its id
 	CopyPrefix       = "compute.q" // <snapshot>: assignment of a copy that is to be made

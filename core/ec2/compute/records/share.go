@@ -19,6 +19,7 @@ func shares() share.Rules {
 	all := share.Rules{
 		{Prefix: ImagePrefix, Route: routeImage},
 		{Prefix: FastRestorePrefix, Route: func(key, value []byte, to *share.Routes) error {
+			// "ho" is the MessagePack key of FastRestore.Host.
 			to.Add(key, share.Node(controlstore.Field("ho")(key, value)))
 			return nil
 		}},
@@ -38,6 +39,7 @@ func routeInstance(key, value []byte, to *share.Routes) error {
 	if err := Schema.Decode(value, &i); err != nil {
 		return err
 	}
+	// Send the instance to its hosts, subscribe them to its VPC, and tell the VPC's other hosts their addresses.
 	for _, host := range i.AssignedTo() {
 		to.Add(key, share.Node(host))
 		to.Link(share.Node(host), network.MemberTopic(i.VPC))
@@ -71,6 +73,7 @@ func routeVolume(key, value []byte, to *share.Routes) error {
 	var d Volume
 	err := Schema.Decode(value, &d)
 	to.Add(key, share.Node(d.Host), share.Node(d.MirrorHost))
+	// The primary host follows its mirror's host record, or all host changes while it still needs a mirror.
 	if d.MirrorHost != "" {
 		to.Link(share.Node(d.Host), hostTopic(d.MirrorHost))
 	} else if d.Mirrored {

@@ -131,6 +131,7 @@ func (p *Snapshot) TimedOut(now time.Time) bool {
 }
 
 func (p *Snapshot) deadline() time.Time {
+	// The extra minute allows for Written being updated only once a minute.
 	return Time(max(p.Started, p.Written)).Add(time.Duration(p.Timeout+1) * time.Minute)
 }
 
@@ -144,6 +145,7 @@ func (tx *Tx) SourceSnapshot(id string, img *Image) (p *Snapshot, err error) {
 	case len(img.Disks) > 0:
 		p, rev, err = GetSnapshot(tx.View, id)
 	default:
+		// An imported image's snapshot has no row of its own.
 		p = img.ImportedSnapshot()
 		_, rev, err = GetImage(tx.View, img.ID)
 	}

@@ -109,6 +109,7 @@ func (i *Instance) Stop(now time.Time, skipShutdown bool) (changed bool, err err
 		return true, nil
 	}
 	switch {
+	// Restart means that the instance is stopping only to move. A user's stop overrides that.
 	case i.State == Running, i.State == Stopping && i.Restart:
 		if i.OneTime {
 			return false, Unsupportedf("You can't stop the Spot Instance '%s' because it is associated with a one-time "+
@@ -232,6 +233,7 @@ type Observation struct {
 
 // Observe is the transition that an observation causes.
 func (i *Instance) Observe(now time.Time, s Observation) (changed bool) {
+	// Ignore reports about an earlier boot (except ObservedGone), about a terminated instance, or from a previous host.
 	if s.Boot != i.Boot && s.Kind != ObservedGone || i.State == Terminated || s.Host != "" && s.Host != i.Host {
 		return false
 	}
@@ -294,6 +296,7 @@ func (i *Instance) observeStopped(now time.Time, s Observation) bool {
 		}
 		i.Enter(Stopped, now)
 		i.HasRun = true
+		// The instance was stopped only to move to another host.
 		if i.Restart {
 			fenced := i.Fenced
 			_, _ = i.Start(now) // a stopped instance can always start
@@ -323,6 +326,7 @@ func (i *Instance) observeStopped(now time.Time, s Observation) bool {
 		if s.ByKey {
 			why = NewReason(ReasonUnusableKey, s.Text)
 		}
+		// As in EC2, an instance whose first launch fails is terminated.
 		if !i.HasRun {
 			i.shutDown(now, why, why.Code)
 			return true

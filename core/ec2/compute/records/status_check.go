@@ -45,6 +45,7 @@ func (i *Instance) Status(h *Host, now time.Time) (system, guest, volumes Check)
 		return system, unknown, unknown // the host runs a version without status checks
 	case c.Host != i.Host:
 		return system, unknown, unknown // the instance has migrated, and its new host has not reported
+	// A reboot has happened since the report, or is about to invalidate a passed check.
 	case c.Rebooted != i.Rebooted, i.Reboots > i.Rebooted && c.Guest.Status == CheckPassed:
 		return system, initializing, c.Volumes
 	default:

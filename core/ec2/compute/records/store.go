@@ -67,12 +67,14 @@ func (s *Store) Update(ctx context.Context, op string, plan func(v kv.View, b *k
 		reserved = nil
 	}
 	err := controlstore.UpdateView(ctx, s.kv, op, func(v kv.View, b *kv.Batch) (err error) {
+		// Release the quota reserved by the previous attempt.
 		settle(false)
 		if err = plan(v, b); err == nil {
 			reserved, err = s.charge(ctx, v, b)
 		}
 		return err
 	}, s.cfg.Network)
+	// A commit with an unknown outcome may have succeeded, so its quota stays reserved.
 	settle(err == nil || errors.Is(err, kv.ErrUnknownOutcome))
 	return err
 }

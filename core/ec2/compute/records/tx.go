@@ -82,6 +82,7 @@ func (tx *Tx) Network() *network.Tx {
 
 // PutInstance writes an instance. before is the instance as the view has it, or nil for a new one.
 func (tx *Tx) PutInstance(before *Instance, rev kv.Index, after *Instance) error {
+	// A cold start builds a new VM, so the tags decide again whether it gets a guest agent channel.
 	if before != nil && after.Boot != before.Boot && !after.Hibernated {
 		tagged, err := tags.Of(tx.View, after.Account, after.ID)
 		if err != nil {

@@ -44,6 +44,7 @@ var countedPrefixes = [...]string{
 // newCounted returns an empty record for a row, or nil if the row is not counted. Instances are left to
 // [Tx.PutInstance], which has both of their versions decoded already.
 func newCounted(row []byte) counted {
+	// All these prefixes have the same length.
 	switch string(row[:min(len(row), len(VolumePrefix))]) {
 	case VolumePrefix:
 		return new(Volume)
@@ -70,6 +71,7 @@ func (p *Snapshot) uses(use useFunc) {
 		return
 	case SnapshotPending: // at least a block, so that an account without space is refused at once
 		size = max(size, chunk.Size)
+		// Copies made for an image do not count. A StartSnapshot child (Timeout > 0) counts only if it moves data.
 		if p.Image == "" && (p.MovesData() || p.Timeout == 0 && p.From.Snapshot != "") {
 			use(p.Account, quota.SnapshotCopies, 1)
 		}
@@ -160,6 +162,7 @@ func usageChanges(v kv.View, b *kv.Batch) (deltas map[usageKey]int64, err error)
 			}
 		}
 		var was, now *Volume
+		// Subtract the old record's usage, unless the batch requires the row to be new.
 		if guard, ok := guarded[string(op.Key)]; !ok || guard != kv.CondAbsent {
 			before, err := v.Get(op.Key)
 			if err == nil {

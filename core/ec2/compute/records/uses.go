@@ -118,6 +118,7 @@ func Find[T any, P interface {
 
 // VolumesOn returns the volumes whose files or copies are on a host. v may come from [Store.HostView].
 func (s *Store) VolumesOn(v kv.View, host string) (all []*Volume, err error) {
+	// The empty account scans all volumes. A compute-only node holds only its own.
 	accounts := []string{""}
 	if !s.HasShare() {
 		if accounts, err = Users(v, host); err != nil {
@@ -207,6 +208,7 @@ func planIndex(v kv.View, uses useSet, b *kv.Batch) error {
 		return err
 	}
 	return Scan(v, InstancePrefix, func(_ []byte, i *Instance) error {
+		// Obsolete formats: unencrypted user data, or disks without volume records.
 		if len(i.PlainUserData) > 0 || len(i.Disks) > 0 && i.State != Terminated && !hasVolumes {
 			return fmt.Errorf("instance %s: %w", i.ID, kv.ErrOlderVersion)
 		}

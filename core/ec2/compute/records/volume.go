@@ -114,6 +114,7 @@ func (tx *Tx) PutVolume(d *Volume, rev kv.Index) {
 	row := VolumeRow(d.Account, d.ID)
 	tx.Batch.IfRevision(row, rev)
 	tx.Batch.Put(row, Schema.Encode(d))
+	// rev is 0 for a new volume.
 	if rev != 0 {
 		tx.updatePreviousHosts(d, d.Host, d.MirrorHost)
 	}
@@ -134,6 +135,7 @@ func (tx *Tx) RemoveVolume(d *Volume, rev kv.Index) {
 	tags.Delete(tx.Batch, d.Account, d.ID)
 	tx.AddToCounter(string(VolumeCountRow(d.Account)), -1, 0)
 	if d.From.Snapshot != "" {
+		// Trigger garbage collection, since the source snapshot's chunks may now be unused.
 		tx.PutOnce([]byte(FreeChunksRow), nil)
 	}
 }

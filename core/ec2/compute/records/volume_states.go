@@ -119,6 +119,7 @@ func (l *Layers) LayerState() LayerState {
 
 // Unfrozen returns the pending snapshot for which the host has not yet frozen the volume, or nil.
 func (l *Layers) Unfrozen() *Freeze {
+	// MarkFrozen clears Group. Only the newest snapshot can still be unfrozen.
 	if n := len(l.PendingSnapshots); n > 0 && len(l.PendingSnapshots[n-1].Group) > 0 {
 		return &l.PendingSnapshots[n-1]
 	}

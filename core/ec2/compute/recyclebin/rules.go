@@ -43,6 +43,7 @@ func (s *Service) Time() kv.Time { return s.store.Time() }
 
 // CreateRule stores a rule and sets its ID.
 func (s *Service) CreateRule(ctx context.Context, account string, r *records.Rule) error {
+	// The caller may have fixed the ID in advance through the context.
 	r.ID = cmp.Or(preset.Of(ctx).ID, rand.Text()[:ruleIDLen])
 	return s.store.Update(ctx, "compute.CreateRule", func(v kv.View, b *kv.Batch) error {
 		all, err := records.ListRules(v, account)

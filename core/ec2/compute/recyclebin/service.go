@@ -42,6 +42,7 @@ const sweepInterval = time.Minute
 // Controllers returns the background work of the package, which one node of a cluster runs for all.
 func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Context) {
 	deleteExpired := func(ctx context.Context) error {
+		// Expiration is paused during clock skew.
 		if now := s.Time(); now.Untrusted == nil {
 			return s.DeleteExpired(ctx, now.Earliest)
 		}

@@ -21,6 +21,7 @@ const maxStep = 64 << 20
 
 // Allow raises the allowance of a pending snapshot to need bytes or more, or returns the error of a quota.
 func (s *Service) Allow(ctx context.Context, id string, need int64) (allowed int64, err error) {
+	// Ask for headroom first. If that exceeds the quota, ask for exactly what is needed.
 	for _, want := range []int64{need + min(need, maxStep), need} {
 		err = s.UpdatePending(ctx, id, func(_ *records.Tx, p *records.Snapshot) error {
 			if p.Bytes < need {
@@ -44,6 +45,7 @@ func (s *Service) Charged(ctx context.Context, id string, from chunk.Source) chu
 
 // ChargeBy is like [Service.Charged], with a function in place of [Service.Allow].
 func ChargeBy(from chunk.Source, allow func(need int64) (allowed int64, err error)) chunk.Source {
+	// Every pending snapshot is already charged for one block.
 	from.Disk = &chargedDisk{disk: from.Disk, allowed: chunk.Size, allow: allow}
 	return from
 }
@@ -62,6 +64,7 @@ type chargedDisk struct {
 // ReadAt reads one block.
 func (d *chargedDisk) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := d.disk.ReadAt(p, offset)
+	// Blocks of zeros are not stored, so they are free.
 	if bytes.Count(p[:n], []byte{0}) == n {
 		return n, err
 	}

@@ -111,6 +111,7 @@ func (s *Service) LockSnapshot(
 		}
 		switch left := records.Time(l.Expires).Sub(records.Time(l.Start)); {
 		case p.State == records.SnapshotError:
+			// For a failed snapshot this returns EC2's state error.
 			return p.CheckReadable(tx.Now)
 		case left < day || left > maxLockDays*day:
 			return records.InvalidValuef("A lock must last from 1 to %d days.", maxLockDays)
@@ -121,6 +122,7 @@ func (s *Service) LockSnapshot(
 			return errs.New(errs.Conflict, records.SnapshotLocked, "The lock cannot be shortened, because "+
 				`two regions share the account; see "aureole region unlock".`)
 		}
+		// A new or extended compliance lock must fit the account's retention limit.
 		if l.Mode == records.ComplianceMode && (p.Lock.Mode != l.Mode || l.Expires > p.Lock.Expires) {
 			err := s.store.Quotas().CheckRetention(account, tx.Clock.Latest, records.Time(l.Expires))
 			if e, ok := errors.AsType[*errs.E](err); ok && e.Kind == errs.Limit {

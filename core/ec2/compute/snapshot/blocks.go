@@ -53,6 +53,7 @@ func (s *Service) StartSnapshot(
 	case in.Timeout < minTimeout || in.Timeout > maxTimeout:
 		return nil, records.InvalidValuef("The timeout must be between %d and %d minutes.", minTimeout, maxTimeout)
 	}
+	// p stays nil if findOrStart had to remove an unfinished earlier attempt.
 	for p == nil {
 		err = s.store.Update(ctx, "compute.StartSnapshot", func(v kv.View, b *kv.Batch) (err error) {
 			tx := s.store.Begin(v, b, who.AccountID)
@@ -75,6 +76,7 @@ func (s *Service) StartSnapshot(
 	if err == nil {
 		err = s.UpdatePending(ctx, p.ID, func(tx *records.Tx, p *records.Snapshot) error {
 			tx.Batch.Add(records.BlockBytesRow(p.Account, p.ID), p.Bytes) // the bytes inherited from the parent
+			// A non-zero Written opens the snapshot for PutBlock. The source is no longer needed.
 			p.Written, p.From, p.Disk = records.Millis(tx.Clock.Latest), records.Content{}, records.Blob{}
 			return nil
 		})
@@ -156,6 +158,7 @@ func (s *Service) startSnapshot(
 	if p.Key, err = s.keys.NewKey(ctx, tx.View, who, p.ID, in.Encryption, &p.From); err != nil {
 		return nil, err
 	}
+	// With the same KMS key and owner, reuse the parent's data key, so that the two share chunks.
 	if p.Key.ID == p.From.Key.ID && p.From.Account == tx.Account {
 		p.Key = p.From.Key
 	}
@@ -270,6 +273,7 @@ func (s *Service) PutBlock(
 // completed.
 func (s *Service) CompleteSnapshot(ctx context.Context, account, id string, count int, sum []byte) error {
 	if p, err := s.writable(ctx, account, id); err != nil {
+		// Only snapshots created by StartSnapshot have a Timeout.
 		if p != nil && p.Account == account && p.Timeout > 0 && p.State == records.SnapshotCompleted {
 			return nil
 		}
@@ -309,6 +313,7 @@ func (s *Service) ListBlocks(
 		if err != nil {
 			return nil, nil, err
 		}
+		// Block hashes are comparable only under the same owner and data key, which Key.For identifies.
 		if other.Account != p.Account || other.Key.For != p.Key.For {
 			return nil, nil, errs.New(errs.Invalid, records.UnrelatedSnapshots,
 				"The snapshots '%s' and '%s' have different owners or data keys.", first, second)

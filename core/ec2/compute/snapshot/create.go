@@ -157,6 +157,7 @@ func (s *Service) CommitAndFreeze(
 	}
 	var all []*records.Snapshot
 	volumes := records.VolumePrefix + account
+	// Retry the commit while an earlier snapshot of one of the volumes is still being frozen.
 	s.store.WaitUntil(ctx, volumes, freezeTimeout/3, func() (bool, error) {
 		err = s.store.Update(ctx, op, func(v kv.View, b *kv.Batch) (err error) {
 			tx := s.store.Begin(v, b, account)

@@ -44,6 +44,7 @@ func (s *Service) SetFastRestore(
 		case !on:
 			tx.Batch.Delete(records.FastRestoreRow(account, id, zone))
 			return nil
+		// Fast restore was already requested in this zone.
 		case f.Host != "":
 			return nil
 		case p.Key.Encrypted():

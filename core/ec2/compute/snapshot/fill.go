@@ -106,7 +106,8 @@ func (s *Service) Fill(ctx context.Context, id string, fill func(*records.Snapsh
 	return s.FinishUpload(ctx, id, fill(p, key))
 }
 
-// UpdatePending changes a pending snapshot, or returns ErrEnded.
+// UpdatePending changes a pending snapshot, or returns ErrEnded. If f completes or fails the snapshot, the same commit
+// releases its source and updates its volume and image.
 func (s *Service) UpdatePending(ctx context.Context, id string, f func(*records.Tx, *records.Snapshot) error) error {
 	return s.store.Update(ctx, "compute.changePending", func(v kv.View, b *kv.Batch) error {
 		p, rev, err := records.GetSnapshot(v, id)
@@ -121,6 +122,8 @@ func (s *Service) UpdatePending(ctx context.Context, id string, f func(*records.
 			return err
 		}
 		if p.State != records.SnapshotPending {
+			// Trigger garbage collection. A failed snapshot's chunks are unused, and a finished copy may have been the
+			// last user of a deleted source.
 			if p.State == records.SnapshotError || p.From.Snapshot != "" {
 				tx.PutOnce([]byte(records.FreeChunksRow), nil)
 			}
@@ -142,6 +145,7 @@ func (s *Service) completeSnapshot(ctx context.Context, id string) error {
 	}
 	return s.UpdatePending(ctx, id, func(tx *records.Tx, p *records.Snapshot) error {
 		p.State, p.Progress, p.Completed, p.Bytes = records.SnapshotCompleted, 100, records.Millis(tx.Now), size
+		// Apply the EBS snapshot lock that a lifecycle policy requested for a cross-region copy, if any.
 		lockCopy(p, tx.Clock)
 		return nil
 	})
@@ -179,6 +183,7 @@ func (s *Service) reconcileCopy(ctx context.Context, id string) (controller.Resu
 	if controller.Suspended(ctx, account, records.CopyWork(id)) {
 		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
 	}
+	// Run the copy, and cancel it if the snapshot stops being pending.
 	return controller.Result{}, controller.While(ctx, pending, func(ctx context.Context) error {
 		return s.Fill(ctx, id, func(p *records.Snapshot, key chunk.Key) error { return s.copyBlocks(ctx, p, key) })
 	})

@@ -136,6 +136,7 @@ func (s *Service) mapNeeded(v kv.View, id string, forget *kv.Batch) (bool, error
 	users, err := records.Users(v, id)
 	if err == nil && !needed {
 		needed, err = records.Find(v, records.VolumePrefix, users, id, func(d *records.Volume) bool {
+			// A volume needs its snapshot until it is initialized, or permanently if the snapshot is its backing file.
 			return d.From.Snapshot == id && (d.Creating || d.Filling || d.Overlay)
 		})
 	}

@@ -70,6 +70,7 @@ func (o *Offer) valid() bool {
 // RequestOffer asks the paired region to authorize the copy of a snapshot and to describe it. image is the source
 // image's ID if the snapshot is copied as part of an image.
 func (s *Service) RequestOffer(ctx context.Context, from *Remote, id, image string) (*Offered, error) {
+	// First marks the one call that the source audits. For an image, that was the image's own offer request.
 	claim := Claim{Author: from.Author, Snapshot: id, Image: image, First: image == ""}
 	offer, err := offerCall.Call(ctx, s.regions, from.Author.Principal.AccountID, &claim, nil)
 	if err != nil {

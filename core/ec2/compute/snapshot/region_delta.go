@@ -29,6 +29,7 @@ func pageSums(salt [16]byte, block []byte) (sums []byte) {
 		h.Reset()
 		h.Write(salt[:])
 		h.Write(page)
+		// Append the hash, truncated to pageSumSize.
 		sums = h.Sum(sums)[:len(sums)+pageSumSize]
 	}
 	return sums

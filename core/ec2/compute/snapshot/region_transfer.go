@@ -72,11 +72,13 @@ func (s *Service) fetch(ctx context.Context, p *records.Snapshot, key chunk.Key)
 	if err := t.fetchBootFiles(ctx); err != nil {
 		return err
 	}
+	// The source is an imported image's disk, which is sent as one file.
 	if p.Remote.Disk.SHA256 != "" {
 		return t.withFile(ctx, "disk", p.Remote.Disk, t.importDisk)
 	}
 	err := s.store.View(ctx, func(v kv.View) (err error) {
 		t.base, err = s.newestRelative(v, p.Account, p, func(other *records.Snapshot) bool {
+			// Blocks can be inherited only under the same data key, which Key.For identifies.
 			return other.State == records.SnapshotCompleted && other.Key.For == p.Key.For
 		})
 		return err

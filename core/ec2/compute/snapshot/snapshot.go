@@ -93,6 +93,7 @@ func Remove(tx *records.Tx, p *records.Snapshot, rev kv.Index) error {
 	tx.Batch.Delete(records.SnapshotRow(id))
 	tags.Delete(tx.Batch, tx.Account, id)
 	tx.AddToCounter(string(records.SnapshotCountRow(tx.Account)), -1, 0)
+	// Writing this row triggers garbage collection of chunks.
 	tx.PutOnce([]byte(records.FreeChunksRow), nil)
 	return leavePending(tx, p)
 }
@@ -100,6 +101,7 @@ func Remove(tx *records.Tx, p *records.Snapshot, rev kv.Index) error {
 // leavePending removes the pending-work records of a snapshot that has completed, failed or been deleted.
 func leavePending(tx *records.Tx, p *records.Snapshot) error {
 	tx.Batch.Delete(records.CopyRow(p.ID))
+	// Only snapshots written through the EBS direct APIs have a Timeout.
 	if p.Timeout > 0 {
 		sums := records.PrefixRange(records.BlockSumPrefix + p.ID)
 		tx.Batch.DeleteRange(sums.Lower, sums.Upper)

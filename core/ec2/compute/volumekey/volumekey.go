@@ -49,6 +49,7 @@ func (s *Service) NewKeyWithSettings(
 	if err := s.MayDecrypt(ctx, who, &source.Key); err != nil {
 		return records.SealedKey{}, err
 	}
+	// Inherit the source's KMS key only within the same account.
 	if source.Account == who.AccountID {
 		e.Key = cmp.Or(e.Key, source.Key.ARN)
 	}
@@ -171,6 +172,7 @@ func (s *Service) PolicyName(ctx context.Context, account, name string) (string,
 	case errs.ReasonOf(err) == kms.NotFound:
 	case err != nil:
 		return "", keyError(err)
+	// Reveal the ARN only for an own or shared key, or if the caller named the key by its ID.
 	case key.Account == account || key.Shared || strings.HasSuffix(name, key.ID):
 		return key.ARN, nil
 	}

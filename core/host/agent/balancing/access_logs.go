@@ -33,6 +33,7 @@ func (c *Controller) flushProxy(ctx context.Context, s *served) {
 	if now := s.inForce.Load(); now != nil {
 		c.recordTraffic(ctx, s, now, time.Now(), netfw.LoadBalancerStats{})
 	}
+	// Bound the undelivered files in memory. Any beyond that are dropped.
 	space := balancer.LogKinds * proxy.MaxFiles
 	for range s.rescued.Range {
 		space--

@@ -125,6 +125,7 @@ func (c *Controller) Adopt(ctx context.Context) error {
 		if err := c.load(ctx, s); err != nil {
 			return err
 		}
+		// The kernel's counters predate this process, so the first collection only sets the baseline.
 		s.counted = nil
 		if s.records.Load() != nil {
 			want, _ := c.resolve(s.records.Load(), f, time.Now())
@@ -167,6 +168,7 @@ func (c *Controller) Changed(ev kv.Event) {
 // EnqueueAll schedules a reconcile of every load balancer. If missed is set, their records are read again.
 func (c *Controller) EnqueueAll(missed bool) {
 	for _, s := range c.all() {
+		// Set stale if missed is true, but never clear it.
 		s.stale.CompareAndSwap(false, missed)
 		c.balancers.Add(s.id)
 	}
@@ -268,23 +270,27 @@ func (c *Controller) reconcile(ctx context.Context, id string) (result controlle
 	if c.frontend(id) == nil { // removed meanwhile, which has enqueued it again
 		return result, nil
 	}
+	// Kill a proxy that does not respond. The retry starts a new one.
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = errors.Join(err, c.cfg.Driver.KillProxies(s.vpc, id))
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	withdrawn, postponed := s.withdrawals(f, want)
+	// A failure is shown to the owner only from the third consecutive one.
 	if s.failures++; err == nil {
 		s.failures, err = 0, c.cfg.Network.ReportFrontend(ctx, f, c.cfg.Host, "", withdrawn)
 	} else if s.failures > 2 {
 		err = errors.Join(err, c.cfg.Network.ReportFrontend(ctx, f, c.cfg.Host,
 			"The host could not fully set up the load balancer. See the host's log for the cause.", nil))
 	}
+	// Only one of the load balancer's hosts reports target health, and only with fresh results.
 	if s.inForce.Load() == want && f.Reporter() == c.cfg.Host {
 		later, failed := c.report(ctx, s, r, want, unusable)
 		err, postponed = errors.Join(err, failed), postponed || later
 	}
 	result.AgainAfter = want.nextDrain()
+	// The account's rate limit deferred a commit, so retry within a second.
 	if postponed {
 		result.AgainAfter = min(cmp.Or(result.AgainAfter, time.Second), time.Second)
 	}
@@ -318,6 +324,7 @@ func (c *Controller) serve(ctx context.Context, s *served, f *network.Frontend, 
 		want.results = status.Results
 		s.inForce.Store(want)
 	} else {
+		// Make the next reconcile configure the proxy again.
 		s.configured = nil
 	}
 	if status.HasLogs {

@@ -26,6 +26,7 @@ func (c *Controller) collect(ctx context.Context, minute time.Time) {
 			continue
 		}
 		for id, g := range now.Groups {
+			// Only one of the load balancer's hosts reports the target counts.
 			if f.Reporter() != c.cfg.Host {
 				break
 			}
@@ -43,6 +44,7 @@ func (c *Controller) collect(ctx context.Context, minute time.Time) {
 		var kernel netfw.LoadBalancerStats
 		if total, ok := byVPC[s.vpc][s.id]; ok {
 			kernel.Active = total.Active
+			// The counters are cumulative. Without a baseline, or after a reset, this minute counts nothing.
 			if s.counted != nil && total.Flows >= s.counted.Flows &&
 				total.Bytes >= s.counted.Bytes && total.Packets >= s.counted.Packets {
 				kernel.Flows, kernel.Bytes = total.Flows-s.counted.Flows, total.Bytes-s.counted.Bytes
@@ -56,6 +58,7 @@ func (c *Controller) collect(ctx context.Context, minute time.Time) {
 
 func (s *state) count(g *proxy.Group) (healthy, unhealthy float64) {
 	for _, m := range g.Members {
+		// Targets that are draining or have no result yet count as neither.
 		if r := s.results[m.Key]; m.DrainUntil.IsZero() && r.Healthy {
 			healthy++
 		} else if m.DrainUntil.IsZero() && r.Failure != "" {
@@ -106,6 +109,7 @@ func (c *Controller) recordTraffic(
 	ctx context.Context, s *served, now *state, at time.Time, kernel netfw.LoadBalancerStats,
 ) {
 	byGroup, err := s.proxy.Collect(ctx)
+	// The entry "" holds the traffic that is not attributed to a target group.
 	if err != nil || byGroup[""] == nil {
 		return // reconcile deals with a proxy that fails
 	}
@@ -129,6 +133,7 @@ func (c *Controller) recordTraffic(
 			requests, from := f.Counts[proxy.Requests], source(b, id)
 			perTarget := metric.One("RequestCountPerTarget", "None", float64(requests)/cmp.Or(healthy, unhealthy, 1))
 			record(from, at, append(values(f, 0, "TargetResponseTime"), count("RequestCount", requests), perTarget)...)
+			// Also record it with the TargetGroup dimension alone.
 			from.Dimensions = from.Dimensions[1:]
 			record(from, at, perTarget)
 		}

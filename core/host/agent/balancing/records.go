@@ -75,13 +75,16 @@ func (c *Controller) load(ctx context.Context, s *served) error {
 				return err
 			}
 		}
+		// On the first load, r stands in for the previous records.
 		c.loadKeys(v, r, cmp.Or(s.records.Load(), r))
 		c.loadSecrets(r, cmp.Or(s.records.Load(), r))
 		return nil
 	})
+	// Reload after a failure. Never clear the flag, which a concurrent change may have set.
 	s.stale.CompareAndSwap(false, err != nil || r.keyErr != nil)
 	if err == nil && r.balancer != nil {
 		for kind, settings := range r.balancer.Attributes.Logs() {
+			// Keep the last record with the log enabled, so that pending files still reach its bucket.
 			if settings.Enabled || s.logged[kind].Load() == nil {
 				s.logged[kind].Store(r.balancer)
 			}
@@ -157,11 +160,13 @@ func (c *Controller) resolve(
 				from = byZone[zone].IPv6
 			}
 			switch {
+			// Skip targets outside the load balancer's zones, without an address, or fully drained.
 			case !from.IsValid(), !addr.IsValid(), !t.DrainUntil.IsZero() && !now.Before(t.DrainUntil):
 			case nic != nil && nic.Balancer != "" && !g.ToBalancer:
 				unusable[g.ID] = append(unusable[g.ID], t)
 			default:
 				m := proxy.Member{Target: t, Key: proxy.Key(g.ID, t.TargetID, addr), Addr: addr, From: from, Zone: zone}
+				// A stored result from an earlier registration of the target does not count.
 				if o := known[t.TargetID]; o.Registered.Equal(t.Registered) {
 					m.Result = resultOf(o.Health)
 				}
@@ -242,6 +247,7 @@ func (s *state) listeners() (all []netfw.Listener) {
 			// UDP flows never set KeepOthers: they do not close, so they would stay with a removed target for as long
 			// as the client sends.
 			out.Protocol = netfw.UDP
+			// A TCP_UDP listener passes both tests and yields two entries.
 			if l.Protocol != balancer.TCP {
 				all = append(all, out)
 			}
@@ -274,6 +280,7 @@ func (s *state) listenerAt(l *balancer.Listener, n proxy.Node) (out netfw.Listen
 		for _, m := range usable {
 			out.Targets = append(out.Targets, at(m))
 			if len(groups) > 1 {
+				// Split the group's weight among its targets, scaled up to limit rounding error.
 				out.Weights = append(out.Weights, w.Weight*100*balancer.MaxTargets/len(usable))
 			}
 		}
@@ -348,6 +355,7 @@ func (c *Controller) report(
 	for id, g := range s.Groups {
 		var all []balancer.Observation
 		for _, m := range g.Members {
+			// A zero result means that the health checks have not decided yet.
 			if result := s.results[m.Key]; result != (proxy.Result{}) {
 				o := balancer.Observation{Health: healthOf(m.TargetID, result), Registered: m.Registered}
 				if last := len(all) - 1; last < 0 || !g.ToBalancer || all[last].TargetID != o.TargetID {

@@ -26,6 +26,7 @@ func (h *Network) SetListeners(vpc, balancer string, listeners []netfw.Listener)
 		delete(h.listeners, vpc)
 	}
 	if v := h.applied[vpc]; v != nil {
+		// Forget the applied plan and version, so that the VPC is applied again.
 		h.applied[vpc], h.version = &appliedVPC{public: v.public}, 0
 	}
 }
@@ -43,6 +44,7 @@ func (h *Network) listenersOf(vpc string) (all []netfw.Listener) {
 func (h *Network) Serve(ctx context.Context, f *network.Frontend) error {
 	err := h.apply(ctx, nil)
 	if failed, ok := errors.AsType[applyError](err); ok {
+		// failed is keyed by VPC. The entry "claims" is a failure to claim public addresses.
 		err = failed[f.VPC]
 		if !f.Internal {
 			err = cmp.Or(err, failed["claims"])

@@ -44,6 +44,7 @@ func (h *Network) failedVPC(d *network.DesiredVPC, old *appliedVPC) *appliedVPC 
 // dropClaims tells the metadata store which public addresses have left the kernel, so that they can get new owners. The
 // caller holds h.mu.
 func (h *Network) dropClaims(ctx context.Context) error {
+	// Until the first sweep, the kernel may hold addresses that an earlier process configured.
 	if !h.swept {
 		return nil
 	}

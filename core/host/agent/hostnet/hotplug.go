@@ -45,6 +45,7 @@ func (h *Network) ChangeInterface(
 	}
 	e, applied := h.cfg.Network.Hosts.Interface(change.Interface), h.apply(ctx, nil)
 	if failed, ok := errors.AsType[applyError](applied); ok && e != nil {
+		// Failures in other VPCs do not concern this interface.
 		applied = failed[e.VPC]
 	}
 	if change.Remove {

@@ -216,6 +216,7 @@ func (h *Network) applyDeltas(ctx context.Context) bool {
 	}
 	for id, delta := range deltas {
 		v := h.applied[id]
+		// The VPC is not on this host.
 		if v == nil {
 			continue
 		}
@@ -314,10 +315,13 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 	version, located := h.versions()
 	addresses := h.hostAddresses()
 	since := h.takeBaseline(flipped, addresses)
+	// The version is restored only on success, so a failure forces a full reconciliation.
 	h.version = 0
 	defer func() { h.compared = time.Now() }()
+	// Failures outside a VPC use the keys "claims" (public addresses), "hosts" (overlay) and "" (sweep).
 	failed := applyError{}
 	claiming, cancel := context.WithTimeout(ctx, claimTimeout)
+	// This also commits the host's claims on the public addresses that it is about to configure.
 	desired, err := h.cfg.Network.DesiredSince(claiming, h.cfg.Host, maps.Keys(h.on), since)
 	cancel()
 	if err != nil {

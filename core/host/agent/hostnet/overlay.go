@@ -45,6 +45,7 @@ func (h *Network) takeBaseline(flipped []network.Key, hosts *hosting.HostAddress
 	for host, addr := range h.resolved {
 		valid = valid && addresses[host] == addr
 	}
+	// After a failure, missed moves or a changed host address, an empty baseline recomputes every VPC.
 	if !valid {
 		b, h.resolved = network.Baseline{}, map[string]netip.Addr{h.cfg.Host: addresses[h.cfg.Host]}
 	}
@@ -76,6 +77,7 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *h
 	c.Hosts = slices.DeleteFunc(slices.Clone(hosts.Sorted), func(addr netip.Addr) bool { return addr == c.Self })
 	c.Keys = maps.Clone(hosts.Keys)
 	delete(c.Keys, c.Self)
+	// other returns the zero address for this host. It records each lookup, so that takeBaseline notices changes.
 	other := func(host string) netip.Addr {
 		h.resolved[host] = addresses[host]
 		if addresses[host] == c.Self {
@@ -90,6 +92,7 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *h
 	}
 	for _, v := range d.VPCs {
 		maps.Copy(holders, addressHolders(&v))
+		// VNI 0 marks a VXLAN ID collision. Log it only when the VPC first appears here.
 		if v.VNI == 0 && h.applied[v.VPC.ID] == nil {
 			h.log.Error("a VPC cannot reach other hosts, because the ID of an older VPC ends in the same six digits",
 				"vpc", v.VPC.ID)

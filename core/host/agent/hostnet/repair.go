@@ -21,6 +21,7 @@ func (h *Network) repair(ctx context.Context) error {
 	for _, l := range found.Losses {
 		h.log.Warn("part of the host network was lost; restoring it", "vpc", l.Network, "what", l.What)
 		if v := h.applied[l.Network]; v != nil {
+			// Forget the applied plan and version, so that the VPC is applied again.
 			h.applied[l.Network], h.version = &appliedVPC{public: v.public}, 0
 		}
 	}

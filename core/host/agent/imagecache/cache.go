@@ -51,7 +51,7 @@ func (c *cache) file(ctx context.Context, b records.Blob) (string, error) {
 }
 
 // getOrCreate returns the path of a cache file that is generated locally, and so is not named by its hash. If the file
-// is missing, made calls write to create it at a temporary path.
+// is missing, it calls write to create it at a temporary path.
 func (c *cache) getOrCreate(ctx context.Context, name string, write func(path string) error) (string, error) {
 	path := filepath.Join(c.dir, name)
 	_, err, _ := c.flight.Do(name, func() (any, error) {

@@ -165,6 +165,7 @@ func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
+	// img is nil if no warm image is wanted.
 	if img == nil {
 		c.warming.Delete(ImageID(id))
 		c.failed.Delete(ImageID(id))
@@ -190,11 +191,13 @@ func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
 	if img.FastLaunch.State == records.FastEnabled {
 		return nil
 	}
+	// An empty problem reports success.
 	return c.cfg.Images.ImageWarmed(ctx, img, "")
 }
 
 // listFastRestores enqueues the accounts that have fast restores on this host.
 func (c *Controller) listFastRestores(ctx context.Context) error {
+	// An empty account lists all accounts.
 	all, err := c.cfg.FastRestores.FastRestores(ctx, "")
 	c.hasCopies.Store(false)
 	for _, f := range all {
@@ -214,6 +217,7 @@ func (c *Controller) reconcileFastRestores(ctx context.Context, account string) 
 			continue
 		}
 		err := c.cfg.Files.copySnapshot(ctx, &f.From)
+		// Problem is non-empty for errors that a retry would not fix.
 		if records.Problem(err) != "" {
 			c.log.Error("fast restore is disabled: the snapshot cannot be read", "snapshot", f.From.Snapshot,
 				"err", err)
@@ -239,6 +243,7 @@ func (c *Controller) Prune(
 	}
 	for _, v := range volumes {
 		needed[v.Base.SHA256] = true
+		// The volume is backed by the cached copy of its snapshot.
 		if v.Overlay {
 			needed[v.From.Snapshot] = true
 		}
@@ -248,6 +253,7 @@ func (c *Controller) Prune(
 	}
 	others, err := c.cfg.Files.list()
 	others = slices.DeleteFunc(others, func(name string) bool { return needed[name] })
+	// Skip the region-wide lookups if only files known to be needed remain.
 	if err != nil || len(others) == 0 || slices.Equal(others, c.kept) {
 		return err
 	}

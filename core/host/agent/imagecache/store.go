@@ -148,6 +148,7 @@ func (s *Store) copyTo(ctx context.Context, b records.Blob, path string) error {
 // Backing returns the cached file that a volume shares with others, or nil. It makes the file if it is missing.
 func (s *Store) Backing(ctx context.Context, v *records.Volume) (*hypervisor.Backing, error) {
 	switch {
+	// The volume is a copy-on-write layer over its snapshot.
 	case v.Overlay:
 		path, err := s.copyOf(ctx, &v.From)
 		return &hypervisor.Backing{Path: path, Format: hypervisor.QCOW2}, err

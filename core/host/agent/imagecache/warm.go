@@ -162,6 +162,7 @@ func (s *Store) CopyWarmDisk(
 	ctx context.Context, i *records.Instance, pathOf func(*records.Volume) string,
 ) (string, error) {
 	img, root, err := s.cfg.Images.WarmImage(ctx, i.Image)
+	// Saved state fits only a VM with the same memory and CPU configuration.
 	if err != nil || img == nil || img.FastLaunch.MemoryMiB != i.MemoryMiB || !i.CPU.IsZero() || i.Nested ||
 		s.cfg.CPUOf(i) != s.cfg.CPUOf(warmInstance(img)) {
 		return "", err
@@ -172,6 +173,7 @@ func (s *Store) CopyWarmDisk(
 	}
 	dir := s.warmDirOf(img)
 	v, err := s.cfg.Volumes.Volume(ctx, i.Account, i.Disks[0].Volume)
+	// The copy can replace only an unencrypted, unmirrored, single-layer volume of the same size that has never moved.
 	if err != nil || v.Key.Encrypted() || v.Mirrored || v.PlacementEpoch > 0 || v.SizeGiB != root.SizeGiB ||
 		v.Layer > 0 || !hostfs.Exists(filepath.Join(dir, warmState)) {
 		return "", err

@@ -41,6 +41,7 @@ func (c *Controller) changeInterface(ctx context.Context, i *records.Instance, r
 	case err != nil:
 		return err
 	}
+	// The last argument says whether the instance now has the interface.
 	return c.cfg.Hosting.ReportInterface(ctx, i, change, !change.Remove && err == nil)
 }
 
@@ -71,6 +72,7 @@ func (c *Controller) attach(ctx context.Context, i *records.Instance, d records.
 	if errors.Is(err, volume.ErrNotOnHost) { // the volume's arrival triggers another reconcile
 		return nil
 	}
+	// A permanent failure is reported as not attached. Other errors are retried.
 	if records.Problem(err) != "" || errors.Is(err, hypervisor.ErrNoCapacity) {
 		c.log.Error("a volume cannot be attached", "volume", d.Volume, "instance", i.ID, "err", err)
 	} else if err != nil {
@@ -97,6 +99,7 @@ func (c *Controller) detach(ctx context.Context, i *records.Instance, d records.
 	switch {
 	case interrupted:
 		return nil
+	// The first timeout reports the volume as still attached, which makes the attachment busy.
 	case err == nil, errors.Is(err, context.DeadlineExceeded) && d.State != records.Busy:
 		return c.cfg.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, err != nil)
 	case errors.Is(err, context.DeadlineExceeded):

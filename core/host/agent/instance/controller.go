@@ -174,6 +174,7 @@ func (c *Controller) Adopt(ctx context.Context) error {
 		if state, ok := states[i.ID]; ok && state.On() || i.Desired == records.Running {
 			connected = append(connected, i.ID)
 		}
+		// The previous agent may have exited while the guest's file systems were frozen for a snapshot.
 		if i.GuestAgent {
 			c.cfg.Volumes.EnsureThawed(i.Account, i.ID)
 		}
@@ -206,7 +207,8 @@ func (c *Controller) Sweep(ctx context.Context) error {
 	for _, i := range bound {
 		isBound[i.ID] = true
 		if i.State == records.Running && i.Host == c.cfg.Host && i.Imaging == "" {
-			if err := c.saveVariables(ctx, i, false); err != nil { // no reason to hold up the rest of the sweep
+			// false: the VM is not off; a failure must not hold up the sweep.
+			if err := c.saveVariables(ctx, i, false); err != nil {
 				c.log.Warn("the UEFI variables of an instance cannot be saved", "instance", i.ID, "err", err)
 			}
 		}
@@ -214,7 +216,7 @@ func (c *Controller) Sweep(ctx context.Context) error {
 	for _, id := range directories {
 		if !isBound[id] {
 			c.log.Info("removing an instance directory, unless the instance is migrating to this host", "instance", id)
-			// Move them now, or their backing files would be pruned.
+			// Move any volumes out of the directory now, or their backing files would be pruned.
 			err = errors.Join(err, c.cfg.Directories.keepVolumes(id))
 			c.queue.Add(ID(id))
 		}

@@ -81,11 +81,13 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 			// longer fit their host.
 			return c.migrations.Do(ctx, func() error { return c.tryMigration(ctx, seen) })
 		})
+		// A snapshot or a modification is pending. That does not count as an attempt.
 		if errors.Is(failed, volume.ErrBusy) {
 			c.queue.Add(ID(i.ID))
 			return pause(ctx, pollEvery)
 		}
 		var err error
+		// Always end the attempt; after a success, i is nil. Retry only a failure of a migration that is still wanted.
 		if i, err = c.abortMigration(ctx, i); err != nil || i == nil || failed == nil || interrupted ||
 			!sameMigration(seen, i) {
 			return err

@@ -88,17 +88,20 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 		}
 	}
 	switch {
+	// No instance is assigned here, so whatever remains is a leftover.
 	case i == nil:
 		if err := c.cfg.Directories.keepVolumes(id); err != nil {
 			return err
 		}
 		return c.clear(ctx, id, m)
+	// The instance is migrating to this host.
 	case i.Host != c.cfg.Host:
 		return c.receive(ctx, i, m)
 	case i.Desired == records.Terminated:
 		return c.terminate(ctx, i, m)
 	case i.MoveTo != "" && i.State != records.Stopping:
 		return c.migrate(ctx, i, m)
+	// CreateImage has asked for a reboot.
 	case i.Imaging != "":
 		return c.restartForImage(ctx, i, m)
 	case i.DevicesChanging() && !on(m):
@@ -166,6 +169,7 @@ func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *h
 			return errors.Join(err, c.changeDevices(ctx, i, true))
 		}
 	}
+	// More reboots were requested than performed.
 	if i.Reboots > i.Rebooted {
 		return c.reboot(ctx, i)
 	}
@@ -206,6 +210,7 @@ func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *
 			}
 		}
 	}
+	// The agent itself shut the guest down with the host, so ignore the hypervisor's reason.
 	if withHost {
 		m, reason = nil, hypervisor.ReasonDestroyed
 	}
@@ -307,7 +312,7 @@ func (c *Controller) reboot(ctx context.Context, i *records.Instance) error {
 			return err
 		})
 	if dropped {
-		return nil // the change of the row triggers another reconcile of reconcile
+		return nil // the change of the row triggers another reconcile
 	}
 	if err != nil {
 		return err

@@ -111,6 +111,7 @@ func (c *Controller) acquireStartSlot(ctx context.Context, i *records.Instance) 
 		}
 	}
 	waited, err := controller.AcquireSlow(ctx)
+	// If nothing had to wait, the record need not be read again.
 	if err != nil || !waited && !fetch {
 		return i, err
 	}
@@ -150,6 +151,7 @@ func (c *Controller) createVM(ctx context.Context, i *records.Instance, took *st
 	}
 	took.done("disks")
 	queues := hypervisor.QueuesFor(spec.VCPUs)
+	// Saved memory needs the NIC queue count that it was saved with.
 	if i.Hibernated && c.cfg.Files.hasMemory(i.ID) {
 		saved, err := c.cfg.Files.savedHardware(i.ID)
 		if err != nil {

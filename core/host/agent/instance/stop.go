@@ -41,6 +41,7 @@ func (c *Controller) stop(ctx context.Context, i *records.Instance, m *hyperviso
 	if err := c.cfg.Files.forgetKeys(ctx, i.Account, volumesOf(i)...); err != nil {
 		return err
 	}
+	// Hibernated is only the request. It has succeeded if the memory was saved.
 	if i.Hibernated && c.cfg.Files.hasMemory(i.ID) {
 		return c.report(ctx, i, records.Observation{Kind: records.ObservedHibernated})
 	}
@@ -86,6 +87,7 @@ func (c *Controller) hibernate(ctx context.Context, i *records.Instance) error {
 		func(ctx context.Context) error { return c.cfg.Files.saveMemory(ctx, i) })
 	switch {
 	case dropped:
+	// Do not shut down after a success or a transient error, or once the memory is saved.
 	case err == nil, ctx.Err() != nil, errors.Is(err, hypervisor.ErrUnavailable), errs.KindOf(err) == errs.Unavailable,
 		c.cfg.Files.hasMemory(i.ID):
 		return err

@@ -60,6 +60,7 @@ func (st *Store) prepare(ctx context.Context, i *records.Instance, spec *hypervi
 	if err != nil {
 		return "", err
 	}
+	// A warm (pre-booted) image can serve only a first start. A console log means that one was already attempted.
 	if !i.HasRun && !hostfs.Exists(spec.ConsoleLog) && len(i.Disks) == 1 && interfaces == 1 &&
 		!i.GuestAgent { // a warm VM has no channel for the guest agent
 		if warm, err = st.cfg.Images.CopyWarmDisk(ctx, i, st.cfg.VolumeFiles.BasePath); err != nil {

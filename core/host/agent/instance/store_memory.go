@@ -138,6 +138,7 @@ func (st *Store) restore(
 	switch {
 	case err == nil:
 		return true, hostfs.Remove(mark)
+	// Any warm start may fall back to a boot. Hibernated memory is given up only if it is unusable.
 	case ctx.Err() != nil, warm == "" && !errors.Is(err, hypervisor.ErrInvalid):
 		return false, err
 	}

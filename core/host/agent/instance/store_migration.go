@@ -53,6 +53,7 @@ func (st *Store) sendVM(ctx context.Context, i *records.Instance, unmirrored []*
 		return err
 	}
 	defer c.Close()
+	// Wait until the target is ready.
 	if _, err := c.Receive(nil); err != nil {
 		return err
 	}
@@ -72,6 +73,7 @@ func (st *Store) sendVM(ctx context.Context, i *records.Instance, unmirrored []*
 	if err := st.cfg.Volumes.SendFinal(ctx, unmirrored, sent); err != nil {
 		return err
 	}
+	// Wait for the target's result.
 	_, err = c.Receive(nil)
 	return err
 }
@@ -153,6 +155,7 @@ func (st *Store) serveSource(ctx context.Context, cancel func(), c *peer.Conn, r
 	switch {
 	case err != nil:
 		return err
+	// MoveNumber identifies the attempt, so calls from an aborted one are refused.
 	case i == nil || i.Host != c.NodeID() || uint64(i.MoveNumber) != number:
 		return fmt.Errorf("agent: %s is not expected from %s", id, c.NodeID())
 	case i.State == records.Running || i.Hibernated:

@@ -28,6 +28,7 @@ func (c *Controller) saveVariables(ctx context.Context, i *records.Instance, off
 	case errors.Is(err, hypervisor.ErrNotFound), errors.Is(err, hypervisor.ErrState):
 		return nil
 	case errors.Is(err, hypervisor.ErrInvalid):
+		// Warn only when the VM is off, not at every sweep.
 		if off {
 			c.log.Warn("an instance keeps its earlier UEFI variables", "instance", i.ID, "err", err)
 		}

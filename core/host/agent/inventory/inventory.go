@@ -134,6 +134,7 @@ func (v *Inventory) record(key, value []byte) bool {
 	if !bytes.Contains(value, []byte(v.host)) { // cheaper than decoding the rows of all other hosts
 		_, isInstance := v.find(string(key[idAt:]))
 		_, isVolume := v.volumes[string(key[idAt:])]
+		// The row does not name this host. If it did before, treat it as deleted.
 		value = nil
 		if !isInstance && !isVolume && v.changed[string(key)] == nil {
 			return false
@@ -188,6 +189,7 @@ func (v *Inventory) Snapshot() (*Snapshot, error) {
 			return nil, fmt.Errorf("row %q: %w", key, err)
 		}
 	}
+	// resting marks the volumes whose only work is an in-sync mirror on the right host.
 	s, resting := &Snapshot{Instances: slices.Clone(v.instances)}, map[string]bool{}
 	for _, i := range s.Instances {
 		first := slices.IndexFunc(i.Volumes, func(id string) bool { return v.volumes[id].mirrored })

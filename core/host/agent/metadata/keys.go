@@ -31,6 +31,7 @@ func (t *TemporaryKeys) Add(instance, user, openSSH string) bool {
 	defer t.mu.Unlock()
 	now := time.Now()
 	for id, keys := range t.keys {
+		// Keys are in expiry order, so all have expired if the last has.
 		if !now.Before(keys[len(keys)-1].expires) {
 			delete(t.keys, id)
 		}

@@ -95,6 +95,7 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 	}
 	for n, e := range slices.DeleteFunc(src.cfg.Network.Hosts.InterfacesOf(i.ID), (*network.Interface).IsDetaching) {
 		m.Interfaces = append(m.Interfaces, src.describeInterface(e))
+		// The instance-level fields come from the primary interface.
 		if n > 0 {
 			continue
 		}

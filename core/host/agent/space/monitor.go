@@ -96,6 +96,8 @@ func (m *Monitor) Warnings() []string {
 	s, err := m.cfg.Disk.Space()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	// Above is the free space beyond a threshold, and negative below it. Shared is the first threshold at which volumes
+	// are held.
 	if err != nil || s.Above(diskspace.Shared) >= 0 && len(m.held) == 0 {
 		return nil
 	}
@@ -155,6 +157,7 @@ func (m *Monitor) checkVolumes(ctx context.Context, s diskspace.Space) (err erro
 	m.listedAt, m.listedFree = time.Now(), s.Free
 	m.release(s)
 	for id, size := range m.sizes {
+		// Hold a volume that has grown since the last listing, if free space is below its account's threshold.
 		if last, seen := before[id]; seen && size > last && m.volumes[id] != nil &&
 			s.Above(m.levelOf(m.volumes[id].Account)) < 0 {
 			err = errors.Join(err, m.hold(ctx, m.volumes[id]))
@@ -229,6 +232,7 @@ func (m *Monitor) hold(ctx context.Context, v *records.Volume) (err error) {
 	}
 	ctx, cancel = context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	// The files here are the mirror of another host's volume.
 	if v.Host != m.cfg.Host {
 		return m.cfg.EndMirror(ctx, v.ID)
 	}

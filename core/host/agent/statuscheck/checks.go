@@ -53,6 +53,7 @@ func newInstanceChecks(i *inventory.Instance) instanceChecks {
 // observe records one round's probe results for the guest and its volumes.
 func (c *instanceChecks) observe(now time.Time, guest, volumes records.CheckStatus) {
 	delay := confirmAfter
+	// A failure or a first pass counts at once. Recovery and missing data need confirmation.
 	if volumes == records.CheckFailed ||
 		volumes == records.CheckPassed && c.volumes.result.Status != records.CheckFailed {
 		delay = 0

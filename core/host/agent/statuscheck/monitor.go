@@ -92,6 +92,7 @@ func (m *Monitor) reconcile(ctx context.Context, _ controller.Singleton) (_ cont
 	now := time.Now()
 	all := !m.next.After(now)
 	if all {
+		// Align full rounds to multiples of the interval.
 		m.next = now.Add(m.cfg.Interval - now.Sub(now.Truncate(m.cfg.Interval)))
 	}
 	due := make([]*instanceChecks, 0, len(m.instances))
@@ -115,6 +116,7 @@ func (m *Monitor) reconcile(ctx context.Context, _ controller.Singleton) (_ cont
 	if len(reports) > 0 {
 		err = m.cfg.Report(ctx, reports)
 	}
+	// Wait at least 1 ns, because 0 would schedule no further round.
 	return controller.Result{AgainAfter: max(wait-time.Since(now), 1)}, err
 }
 
@@ -124,6 +126,7 @@ func (m *Monitor) load() error {
 	if err != nil || now == m.records {
 		return err
 	}
+	// Merge the two sorted lists, keeping the state of instances that have not restarted.
 	at := 0
 	for _, i := range now.Instances {
 		for at < len(m.instances) && m.instances[at].instance.ID < i.ID {

@@ -53,6 +53,7 @@ type group struct {
 // due reports whether an instance's metric period ends with this round.
 func (r *round) due(i *inventory.Instance) bool {
 	end := r.minute.Add(time.Minute)
+	// With detailed monitoring, every minute ends a period.
 	return i.Monitoring || end.Truncate(basicPeriod).Equal(end)
 }
 
@@ -73,6 +74,7 @@ func (s *Sampler) load() error {
 		case len(previous) > 0 && previous[0].ID == i.ID && previous[0].Boot == i.Boot:
 			previous[0].Instance, s.instances = i, append(s.instances, previous[0])
 		default:
+			// The counters of an instance launched after this process started are known to begin at zero.
 			young := records.Time(i.Launched).After(s.started)
 			s.instances = append(s.instances, &instanceState{Instance: i, known: young})
 		}
@@ -106,6 +108,7 @@ func (r *round) collectInstances(ctx context.Context) {
 		case errors.Is(now.err, hypervisor.ErrState), errors.Is(now.err, hypervisor.ErrNotFound): // has just stopped
 		case now.err != nil:
 			r.problem = now.err
+		// This is a new instance's first reading, in mid-period. Take only the CPU baseline.
 		case s.known && !r.due(now.Instance):
 			s.at, s.stats.CPUTime = now.at, now.stats.CPUTime
 		default:
@@ -160,6 +163,7 @@ func (r *round) recordStatus(s *instanceState) {
 		return 0
 	}
 	failing := s.GuestFailed || s.VolumesFailed
+	// Failures and recoveries are recorded at once; a steady pass only once a period.
 	if failing || s.GuestPassed && (s.failing || r.due(s.Instance)) {
 		s.failing = failing
 		r.record(s.Instance, r.minute, append(r.values[:0],
@@ -175,9 +179,11 @@ func (r *round) recordUsage(ctx context.Context, s *instanceState, now reading) 
 	values := r.appendTraffic(ctx, r.values[:0], now.ID, s)
 	last, at := *s, r.minute
 	s.known, s.from, s.at, s.stats = true, r.minute.Add(time.Minute), now.at, now.stats
+	// The first reading is only a baseline.
 	if !last.known {
 		return
 	}
+	// Basic monitoring dates a datapoint at the start of its period, without overlapping the previous one.
 	if !now.Monitoring {
 		if at = at.Truncate(basicPeriod); at.Before(last.from) {
 			at = last.from

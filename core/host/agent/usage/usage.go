@@ -112,6 +112,7 @@ func (r *round) collectGateways(ctx context.Context) {
 		last, known := previous[g.ID]
 		if t, ok := r.trafficOf(ctx, g.VPC, g.Interface); ok {
 			r.gateways[g.ID] = t
+			// For a gateway older than this process, the first reading is only a baseline.
 			if known || g.Created.After(r.started) {
 				r.cfg.Record(metric.SourceOf(g.Account, "AWS/NATGateway", "NatGatewayId", g.ID), r.minute,
 					gatewayValues(last, t)...)

@@ -156,6 +156,7 @@ func (c *Controller) reconcileVolume(ctx context.Context, id string) error {
 	case v.Creating:
 		ctx := kv.AllowStale(ctx, true)
 		return controller.Idle(ctx, func() error { return c.createUnlessDeleted(ctx, v) })
+	// A new snapshot is waiting for its point in time to be fixed.
 	case v.LayerState() == records.LayersFreezing:
 		return c.freeze(ctx, v, false)
 	case v.Modifying():
@@ -220,6 +221,7 @@ func (c *Controller) removeDeparted(ctx context.Context) error {
 	for id, token := range all {
 		err := c.cfg.Files.removeUnless(ctx, id, func() (bool, error) {
 			now, err := c.cfg.Compute.Hosting.ObsoleteVolumes(ctx, c.cfg.Host)
+			// A different token means that the volume has returned since, so its files may be needed.
 			return now[id] != token, err
 		})
 		if err == nil {
@@ -272,6 +274,7 @@ func (c *Controller) checkFiles(ctx context.Context, account, id, instance strin
 	}
 	switch err = c.cfg.Files.check(v); {
 	case err == nil && v.Error != "":
+		// The files are back. VolumeCreated with an empty problem clears the error.
 		return c.cfg.Compute.Hosting.VolumeCreated(ctx, v, "")
 	case !errors.Is(err, errLost):
 		return err

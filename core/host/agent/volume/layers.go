@@ -107,6 +107,7 @@ type stack struct {
 
 // layersOf finds the layers of a volume.
 func (st *Store) layersOf(v *records.Volume) (*stack, error) {
+	// Layer 0 has no number in its file name, and the bottom layer is listed even if its file is missing.
 	s := &stack{Volume: v, numbers: []uint32{0, v.Bottom}}
 	names, err := st.filesOf(v.ID)
 	if err != nil {
@@ -233,7 +234,8 @@ func (st *Store) inUse(ctx context.Context, s *stack, skip int) (bool, error) {
 	if err != nil || len(open) == 0 {
 		return false, err
 	}
-	if s.PlacementEpoch > 0 { // a VM that a migration has paused does not own its disks
+	// The volume may have migrated, and a VM that a migration has paused does not own its disks.
+	if s.PlacementEpoch > 0 {
 		if m, err := st.cfg.Hypervisor.Get(ctx, s.Instance); err != nil || m.State == hypervisor.StatePaused {
 			return true, cmp.Or(err, fmt.Errorf("%s is paused", s.Instance))
 		}

@@ -40,6 +40,7 @@ func (r reporter) localVolume(ctx context.Context, account, id string) (*records
 // reportOpened records the result err of opening a volume, if that changes the volume's state. It returns the error for
 // the caller that opened the volume.
 func (r reporter) reportOpened(ctx context.Context, v *records.Volume, err error) error {
+	// problem is the message for the owner, and empty unless the error is permanent.
 	switch problem := records.Problem(err); {
 	case err == nil && (v.Creating || v.Error != "" || !v.HasFiles):
 		err = r.compute.Hosting.VolumeCreated(ctx, v, "")

@@ -45,6 +45,7 @@ func (c *Controller) freeze(ctx context.Context, v *records.Volume, off bool) er
 	quiesced := false
 	for instance, list := range disks {
 		if f.Quiesce && c.quiesce(ctx, guest{v.Account, instance}, list) {
+			// The group counts as quiesced only if this one guest has all of its volumes.
 			quiesced = len(list) == len(members)
 			continue
 		}
@@ -84,6 +85,7 @@ func (c *Controller) AwaitsShutdown(ctx context.Context, i *records.Instance) (b
 // there is none, it fills the volume.
 func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 	v, err := c.withWork(ctx, id)
+	// A pending freeze comes first. A volume that is leaving needs only its pending snapshots stored.
 	if err != nil || v == nil || v.Unfrozen() != nil || len(v.PendingSnapshots) == 0 && (v.Deleting || v.Moving) {
 		return err
 	}
@@ -103,6 +105,7 @@ const maxUnmerged = 100
 // mergeAndStore merges unneeded layers, and then stores the oldest pending snapshot, if there is one.
 func (c *Controller) mergeAndStore(ctx context.Context, v *records.Volume) error {
 	s, err := c.merge(ctx, v)
+	// problem is empty unless the error is permanent.
 	problem := records.Problem(err)
 	switch {
 	case errors.Is(err, context.Canceled): // the merge has yielded, which is not a failure

@@ -106,6 +106,7 @@ func (st *Store) open(ctx context.Context, account, id string) (*stack, error) {
 		return nil, err
 	}
 	if v.Creating {
+		// A volume from a snapshot is filled in the background through the NBD socket, if possible.
 		v.Filling = v.From.Snapshot != "" && !v.Overlay && !v.MultiAttach && st.socket != ""
 	}
 	s, err := st.stackOf(ctx, v)
@@ -126,12 +127,14 @@ func (st *Store) makeVolume(ctx context.Context, s *stack) error {
 	switch _, err := os.Stat(path); {
 	case s.lostTop(), s.hasEmptyLayer():
 		return errLost
+	// This includes a nil err: the layer exists.
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	case s.HasFiles || len(s.paths) > 1:
 		return errLost
 	}
 	from := &s.From
+	// An overlay or a volume that is being filled starts empty, and reads its snapshot as a backing file.
 	if s.Overlay || s.Filling || from.Snapshot == "" {
 		from = nil
 	}
@@ -144,6 +147,7 @@ func (st *Store) makeVolume(ctx context.Context, s *stack) error {
 
 func (st *Store) resize(ctx context.Context, s *stack) error {
 	d, size := s.disk(0), int64(s.SizeGiB)<<30
+	// inUse is called for its side effect: it switches the VM to the top layer.
 	if _, err := st.inUse(ctx, s, 0); err != nil {
 		return err
 	}

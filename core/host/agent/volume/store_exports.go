@@ -38,6 +38,7 @@ func (st *Store) StartExports() error {
 	if err := hostfs.Remove(path + hostfs.Partial); err != nil {
 		return err
 	}
+	// Listen under a temporary name, so that the socket appears with its final permissions.
 	l, err := net.Listen("unix", path+hostfs.Partial)
 	if err != nil {
 		return err
@@ -177,6 +178,7 @@ func (l *layer) Read(_ context.Context, p []byte, offset int64) error {
 	if set != nil && err != nil && !errors.Is(err, io.EOF) {
 		set.ReadFailed(err)
 	}
+	// Check after the read: once the set is closed, another host may be overwriting the file.
 	if set != nil && set.Closed() {
 		return volumemirror.ErrClosed
 	}

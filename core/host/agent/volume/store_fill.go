@@ -49,6 +49,7 @@ func (st *Store) copyMissingBlocks(ctx context.Context, v *records.Volume) error
 	}
 	data, next := make([]byte, chunk.Size), time.Now()
 	err = image.Fill(ctx, s.disk(len(s.paths)-1), chunk.Size, r.Blocks(ctx, 0), func(block int64) ([]byte, error) {
+		// FillRate is in MiB/s; 0 means unlimited.
 		if s.FillRate > 0 {
 			next = next.Add(time.Second * chunk.Size / time.Duration(s.FillRate<<20))
 			controller.Sleep(ctx, time.Until(next))
@@ -81,6 +82,7 @@ func (st *Store) pull(ctx context.Context, s *stack, progress func(percent int))
 		return err
 	}
 	n, err := st.cfg.Compute.Hosting.NextLayer(ctx, s.Volume)
+	// 0 means that no layer can be added now.
 	if err != nil || n == 0 {
 		return err
 	}

@@ -73,6 +73,7 @@ func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*volumemirror
 	}
 	set := st.newSet(v)
 	err = set.Track(ctx, st.intentLogPath(v.ID), v.PlacementEpoch, v.InSync)
+	// Keep a failed set too, so that localFailure can report it.
 	if err == nil || set.Failure() != nil {
 		st.mu.Lock()
 		st.sets[v.ID] = set
@@ -102,6 +103,7 @@ func (st *Store) localFailure(v *records.Volume) error {
 }
 
 func (st *Store) newSet(v *records.Volume) *volumemirror.Set {
+	// The set calls this function before it continues without the mirror.
 	return volumemirror.NewSet(st.mirrorFiles(v.ID), func(ctx context.Context) error {
 		now, err := st.reporter.localVolume(ctx, v.Account, v.ID)
 		if err != nil {
@@ -199,6 +201,7 @@ func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, r
 	if err := st.cfg.MayGrow(id); err != nil {
 		return err
 	}
+	// This host may have owned the volume before. Drop that state before the files are overwritten.
 	st.closeMirror(id)
 	if err := hostfs.Remove(st.intentLogPath(id)); err != nil {
 		return err
@@ -211,6 +214,7 @@ func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, r
 
 // EndMirror aborts the call by which another host sends a volume here, if there is one.
 func (st *Store) EndMirror(ctx context.Context, id string) error {
+	// Waiting for the lock cancels the ServeMirror call that holds it.
 	release, err := st.roles.Acquire(ctx, nil, id)
 	if err == nil {
 		release()

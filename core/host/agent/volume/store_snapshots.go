@@ -29,6 +29,7 @@ func (st *Store) prepareFreeze(ctx context.Context, v *records.Volume) (*hypervi
 	if err := st.addLayer(ctx, s, v.Unfrozen().Layer); err != nil {
 		return nil, err
 	}
+	// 1 leaves the switch to the new top layer to the caller.
 	if used, err := st.inUse(ctx, s, 1); err != nil || !used {
 		return nil, err
 	}
@@ -42,6 +43,7 @@ func (st *Store) storeSnapshot(ctx context.Context, s *stack, f records.Freeze) 
 	switch {
 	case s.MultiAttach:
 	case f.Layer > s.Bottom && slices.Contains(s.numbers, f.Layer):
+		// The snapshot consists of the layers below the one that its freeze added.
 		d = s.disk(s.countFrom(f.Layer))
 	default:
 		return st.cfg.Compute.Snapshots.FailSnapshot(ctx, f.Snapshot, errLost.Msg)
@@ -54,6 +56,7 @@ func (st *Store) storeSnapshot(ctx context.Context, s *stack, f records.Freeze) 
 		parent = s.LastSnapshot.Snapshot
 	}
 	err := st.reporter.uploadSnapshot(ctx, f.Snapshot, parent, func(changed bool) (b chunk.Source, err error) {
+		// layers is how many of the upper layers to scan for blocks; 0 means the whole disk.
 		layers := 0
 		if changed {
 			layers = s.countFrom(s.LastSnapshot.Layer) - s.countFrom(f.Layer)
@@ -82,6 +85,7 @@ func (st *Store) mergeStep(ctx context.Context, s *stack) (done bool, err error)
 			return false, err
 		}
 	}
+	// at is the second-lowest layer. Never merge the top layer, or one that an incremental snapshot still needs.
 	at := len(s.numbers) - 2
 	if at < 1 || s.Unfrozen() != nil || len(s.PendingSnapshots) > 0 && s.numbers[at] >= s.LastSnapshot.Layer {
 		return true, nil

@@ -79,6 +79,7 @@ func (st *Store) freezeForMigration(ctx context.Context, v *records.Volume) (*st
 	if err := errors.Join(hostfs.Sync(s.paths[0]), st.addLayer(ctx, s, n)); err != nil {
 		return nil, err
 	}
+	// inUse switches the VM to the new layer.
 	if _, err := st.inUse(ctx, s, 0); err != nil {
 		return nil, err
 	}

@@ -87,6 +87,7 @@ func (l *Limiter) Begin(account, name string, source netip.Addr) (end func(succe
 	l.sweep(now)
 	busy := l.running[source] >= maxRunningPerSource
 	slots := 0 // a known pair waits for no slot, so it must not hold one either
+	// The pair has not succeeded recently, so all limits apply.
 	if now.Sub(l.known[pair.key]) > knownFor {
 		slots = 1
 		buckets = append(buckets, l.bucket("source", source, perSource), l.bucket("name "+name, netip.Addr{}, perName))
@@ -97,6 +98,7 @@ func (l *Limiter) Begin(account, name string, source netip.Addr) (end func(succe
 	}
 	for _, b := range buckets {
 		if full := l.full[b.key]; full.After(now) {
+			// A token is available once the bucket is at most burst-1 intervals from full.
 			wait = max(wait, full.Sub(now)-(b.burst-1)*b.interval)
 		}
 	}

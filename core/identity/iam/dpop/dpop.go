@@ -38,6 +38,7 @@ func Verify(proof, host, path string, now time.Time) (key []byte, err error) {
 		json.Unmarshal(decode(parts[1]), &claims) != nil || header.Typ != "dpop+jwt" || claims.JTI == "" {
 		return nil, errors.New("it is not a JWT of the type dpop+jwt with a jti")
 	}
+	// 4 is the SEC 1 prefix of an uncompressed point.
 	key = slices.Concat([]byte{4}, coordinate(header.JWK.X), coordinate(header.JWK.Y))
 	public, err := ecdsa.ParseUncompressedPublicKey(elliptic.P256(), key)
 	if err != nil || header.Alg != "ES256" || header.JWK.Kty != "EC" || header.JWK.Crv != "P-256" {

@@ -217,6 +217,7 @@ func (p *Provider) verifyChain(host string, chain []*x509.Certificate) error {
 	if _, err := chain[0].Verify(o); err == nil {
 		return nil
 	}
+	// nil selects the system's root CAs.
 	o.Roots = nil
 	if _, err := chain[0].Verify(o); err != nil {
 		return fmt.Errorf("%w: %w", errThumbprint, err)

@@ -83,6 +83,7 @@ func (v *Verifier) Verify(
 	p.egress = v.Egress
 	err = v.withKeys(ctx, &p, func(k jose.JSONWebKey) bool {
 		h := &t.Headers[0]
+		// t.Claims verifies the signature.
 		return (h.KeyID == "" || h.KeyID == k.KeyID) && (k.Algorithm == "" || k.Algorithm == h.Algorithm) &&
 			t.Claims(k.Key) == nil
 	})

@@ -44,6 +44,7 @@ func arnFault(arn string) string {
 		return fmt.Sprintf("Partition %q is not valid for resource %q.", fields[partition], arn)
 	case short && (!strings.Contains(pattern, "*") || slashBeforeWildcard(pattern)),
 		len(fields) > service && fields[service] == "":
+		// legacyFault is IAM's generic "failed legacy parsing" message.
 		return legacyFault
 	case literal(region) && fields[service] == "iam":
 		return fmt.Sprintf("IAM resource %s cannot contain region information.", arn)

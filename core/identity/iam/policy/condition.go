@@ -99,6 +99,7 @@ func (c *Condition) holds(r *Request, effect Effect, variables bool) bool {
 	have := r.values(c.Key)
 	present := len(have) > 0
 	if c.Operator.Test == "Null" {
+		// "Null": "true" holds if the key is absent, and "false" if it is present.
 		return len(c.Values) > 0 && strings.EqualFold(c.Values[0], "true") != present
 	}
 	t, ok := operatorTest(c.Operator.Test)
@@ -117,6 +118,7 @@ func (c *Condition) holds(r *Request, effect Effect, variables bool) bool {
 		every = effect == Allow
 	}
 	for _, v := range have {
+		// Stop at the first mismatch if every value must match, and otherwise at the first match.
 		if c.matchValue(&t, v, r, variables) != every {
 			return !every
 		}

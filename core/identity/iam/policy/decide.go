@@ -83,6 +83,7 @@ func DecideByType(r *Request, d *Documents) (Decision, Type) {
 		itself.Principal.Itself = true
 		decision := d.Resource.evaluate(&itself)
 		if decision == Allowed {
+			// Evaluate again without the role, to see whether the Allow names the user or session itself.
 			identity, itself.Principal.RoleARN = Allowed, ""
 			decision = d.Resource.evaluate(&itself)
 		}
@@ -190,6 +191,7 @@ func (d *Document) AllowsService(service string) bool {
 	return slices.ContainsFunc(d.Statements, func(s Statement) bool {
 		return s.Effect == Allow && s.NotAction != matchAny(s.Actions, func(a string) bool {
 			prefix, name, _ := strings.Cut(a, ":")
+			// NotAction excludes a service only if it covers all of its actions.
 			return a == "*" || strings.EqualFold(prefix, service) && (!s.NotAction || name == "*")
 		})
 	})

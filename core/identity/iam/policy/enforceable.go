@@ -49,6 +49,7 @@ func (d *Document) CheckEnforceable(ctx context.Context) error {
 	for i := range d.Statements {
 		s := &d.Statements[i]
 		for _, c := range s.Conditions {
+			// An Allow whose condition is false without the key grants nothing, and so is harmless.
 			if slices.Contains(unsupportedKeys[:], c.Key) &&
 				(s.Effect == Deny || c.holds(new(Request), Allow, false)) && !restored(ctx, c.Name) {
 				return malformed("Statement %d cannot be enforced, because this server does not support the condition "+
@@ -107,6 +108,7 @@ func splitARN(pattern string) (a arnPattern, ok bool) {
 		if !wild {
 			return a, false
 		}
+		// In a short pattern, the wildcard spans the missing fields. Text after it ends the resource.
 		f[last], f[len(f)-1] = head+"*", "*"+tail
 	}
 	return arnPattern{f[1], f[2], f[3], f[4], f[5]}, true

@@ -204,6 +204,7 @@ func resourceFault(resource string) string {
 	}
 	fields := strings.SplitN(policyVariable.ReplaceAllString(resource, "*"), ":", count)
 	if len(fields) > partition && fields[partition] != "aws" && !strings.ContainsAny(fields[partition], "*?") {
+		// The message pads the ARN to six fields with wildcards.
 		shown := append([]string{"arn"}, strings.SplitN(resource, ":", count)[partition:]...)
 		shown = append(shown, slices.Repeat([]string{"*"}, count-len(shown))...)
 		return fmt.Sprintf("Partition %q is not valid for resource %q.", fields[partition], strings.Join(shown, ":"))

@@ -44,6 +44,7 @@ func (p pattern) match(s string) bool {
 	if !p[:star].begins(text) {
 		return false
 	}
+	// end is where the previous segment's match ends. The last segment must match the end of the text.
 	for end := star; end >= 0; end = p[:star].find(text) {
 		p, text = p[star+1:], text[end:]
 		if star = slices.Index(p, wildMany); star < 0 {
@@ -142,6 +143,7 @@ func matchAction(pat, text string) (ok bool, steps int) {
 	if text == pat {
 		return true, 1
 	}
+	// star is the position of the last * in pat, and mark is where its match ends in text so far.
 	pi, ti, star, mark := 0, 0, -1, 0
 	for steps = 1; ti < len(text); steps++ {
 		switch more := pi < len(pat); {
@@ -209,6 +211,7 @@ func (s *Statement) appliesTo(p *Principal) bool {
 	case s.Effect == Deny:
 		return p.Bounded || !s.Principal.exempts(p) // as IAM documents, nobody with a boundary is exempt
 	}
+	// For an Allow, an account in NotPrincipal excludes all of its principals.
 	any := *p
 	any.Itself = false
 	return !s.Principal.matches(&any)

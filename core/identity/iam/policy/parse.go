@@ -101,6 +101,7 @@ func ParseLeniently(data []byte, kind Kind, may Lenience) (*Document, error) {
 			return nil, malformed("statement ids (SID) must be unique: %q", s.Sid)
 		}
 		sids[s.Sid] = true
+		// braces holds the opening and the closing position of each statement.
 		if 2*i+1 < len(braces) {
 			s.Start, s.End = braces[2*i], braces[2*i+1]
 		}
@@ -415,6 +416,7 @@ func checkVariables(s string) error {
 			return nil
 		}
 		end := strings.IndexByte(s[i:], '}')
+		// The brace is missing, or the name is empty.
 		if end <= 2 {
 			return malformed("invalid policy variable in %q", s)
 		}
@@ -458,6 +460,7 @@ func (l *scalarList) UnmarshalJSON(data []byte) error {
 	for _, r := range raw {
 		var text string
 		switch r = bytes.TrimSpace(r); {
+		// 'n' begins null.
 		case len(r) == 0 || r[0] == '{' || r[0] == '[' || r[0] == 'n':
 			return errors.New("a condition's value must be a string, a number or a boolean")
 		case r[0] == '"':

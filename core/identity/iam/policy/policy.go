@@ -136,7 +136,7 @@ func (r *Request) values(key string) []string {
 	if v, ok := r.Context[key]; ok || r.Keys == nil {
 		return v
 	}
-	r.charge(stepsOfKey) // the caller's next afford detects an overrun
+	r.charge(stepsOfKey) // the caller's next charge detects an overrun
 	return r.Keys.Values(key)
 }
 
@@ -193,6 +193,7 @@ func (d *Document) evaluate(r *Request) Decision {
 	out := ImplicitDeny
 	for i := 0; i < len(d.Statements) && r.charge(1); i++ {
 		s := &d.Statements[i]
+		// The prefix test cheaply skips statements about other resources. Only Version2012 has policy variables.
 		if s.literal > 0 && !strings.HasPrefix(r.Resource, s.Resources[0][:s.literal]) ||
 			!s.matches(r, d.Version == Version2012) {
 			continue
@@ -256,6 +257,7 @@ func (s *Statement) hasPrincipal(r *Request) bool {
 
 // hasResource reports whether the statement is about the resource of r. A wildcard may match colons.
 func (s *Statement) hasResource(r *Request, variables bool) bool {
+	// Only trust policies have statements without resources.
 	return len(s.Resources) == 0 || s.NotResource != matchAny(s.Resources, func(p string) bool {
 		if !variables || strings.IndexByte(p, '$') < 0 {
 			return r.chargeText(p, r.Resource) && Matches(p, r.Resource)

@@ -86,6 +86,7 @@ func narrow(v string) bool {
 func (d *Document) AdmitsOthers(account string) bool {
 	foreign := func(principal string) bool {
 		fields := strings.Split(principal, ":")
+		// Field 4 of an ARN is the account.
 		return principal != account && (len(fields) < 5 || fields[4] != account)
 	}
 	confines := func(c Condition) bool {

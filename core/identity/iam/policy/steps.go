@@ -37,8 +37,9 @@ func (r *Request) charge(steps int) bool {
 	return r.steps <= r.end
 }
 
-// chargeText is like afford, with the cost of comparing a policy value with subject.
+// chargeText is like charge, with the cost of comparing a policy value with subject.
 func (r *Request) chargeText(value, subject string) bool {
+	// With two or more stars, matching has to search the subject.
 	searches := strings.IndexByte(value, '*') != strings.LastIndexByte(value, '*')
 	switch {
 	case strings.IndexByte(value, '?') >= 0:

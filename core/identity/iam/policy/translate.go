@@ -82,6 +82,7 @@ func (t Translation) resources(s Statement) (parts []Statement, _ error) {
 			a.resource = "instance/*"
 		case resourceType == "availabilityzone":
 			a.resource, values = "*", t.zones(id)
+		// Image and snapshot ARNs have no account in AWS, so the owner becomes a condition.
 		case a.shareable() && a.region == "" && strings.Trim(a.account, "*") != "" &&
 			s.Effect == Allow && !s.NotResource:
 			key, values, a.account = "ec2:Owner", []string{a.account}, ""
@@ -179,6 +180,7 @@ func (t Translation) zones(pattern string) (all []string) {
 			all = append(all, t.Zones[old])
 		}
 	}
+	// Keep the pattern if it already matches all the translated zones.
 	if !matchAny(all, func(zone string) bool { return !Matches(pattern, zone) }) {
 		return []string{pattern}
 	}

@@ -205,6 +205,7 @@ func (t *Table) Renew(ctx context.Context) error {
 	}
 	var b kv.Batch
 	b.Put([]byte(rows.CtlLeases+t.cfg.Node), row)
+	// Use reserved space, so that leases are renewed even when the metadata store is full.
 	_, err := t.cfg.Store.Commit(kv.WithReserve(ctx, kv.ReserveAll), kv.Control, &b)
 	return err
 }
@@ -229,6 +230,7 @@ func (t *Table) Load(ctx context.Context) (Snapshot, error) {
 			continue
 		}
 		row, err := rows.Open(it.Value())
+		// The row is an 8-byte timestamp followed by whole leases.
 		if err != nil || len(row)%len(lease{}) != 8 {
 			return snap, errors.Join(fmt.Errorf("bloblease: row %q: %w", it.Key(), cmp.Or(err, rows.ErrMalformed)),
 				it.Close())

@@ -91,6 +91,7 @@ func (f *Filter) validate() error {
 		}
 	}
 	switch {
+	// Several conditions require the And element, and And requires several conditions.
 	case !f.And && n > 1, f.And && n < 2:
 		return Malformed()
 	case f.GreaterThan != nil && (*f.GreaterThan < 0 || *f.GreaterThan > maxObjectSize):

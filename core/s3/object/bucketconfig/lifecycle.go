@@ -252,6 +252,7 @@ func (a *Action) consider(c *Lifecycle, r *LifecycleRule, v *Version, name strin
 	if err != nil {
 		return
 	}
+	// A higher order is a colder class. Transitions only go to colder classes.
 	cold := storageclass.Order(class)
 	archive := name == "GLACIER" || name == "DEEP_ARCHIVE"
 	small := v.Size < minTransition && !r.sized() && (c.MinimumSize != TransitionVaries || !archive)

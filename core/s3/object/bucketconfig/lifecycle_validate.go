@@ -50,6 +50,7 @@ func (c *Lifecycle) Validate(minimum string) error {
 }
 
 func (r *LifecycleRule) validate() error {
+	// A rule needs exactly one of Prefix and Filter.
 	if (r.Prefix == nil) == (r.Filter == nil) {
 		return Malformed()
 	}
@@ -134,6 +135,7 @@ func checkKeep(n *int) error {
 // checkTarget checks the storage class and the age of a transition. days is negative for a transition by date.
 func checkTarget(action, class string, days int) error {
 	n, err := storageclass.Parse(class)
+	// Only classes colder than STANDARD are valid targets.
 	if err != nil || storageclass.Order(n) < 1 {
 		return Malformed()
 	}

@@ -47,6 +47,7 @@ func (r *ReplicationRule) Destination() string { return strings.TrimPrefix(r.Buc
 
 // covers reports whether the rule applies to a version.
 func (r *ReplicationRule) covers(v *Version) bool {
+	// Without an explicit setting, only rules in the old form (no Filter) replicate delete markers.
 	if v.Marker && (r.Markers == nil && r.Filter != nil || r.Markers != nil && !*r.Markers) {
 		return false
 	}

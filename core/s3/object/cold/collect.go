@@ -28,10 +28,12 @@ func (s *Service) collect(ctx context.Context, shard kv.Shard) (controller.Resul
 			return err
 		}
 		var id, version rows.VersionID
+		// The key is the due time followed by the tiered copy's ID.
 		copy(id[:], entry.key[len(due.Upper):])
 		copy(version[:], g.Version)
 		var b kv.Batch
 		b.IfRevision(entry.key, entry.Revision)
+		// The first visit only records the current backup epoch as the copy's time of death. A later visit deletes it.
 		if g.Body == nil {
 			if _, err := s.get(ctx, shard, rowKey(tagBody, id[:]), &g.Body); err != nil {
 				return err
@@ -40,6 +42,7 @@ func (s *Service) collect(ctx context.Context, shard kv.Shard) (controller.Resul
 			b.Put(entry.key, encode(g))
 			return s.commit(kv.WithReserve(ctx, kv.ReserveAll), shard, &b)
 		}
+		// Keep the data while a backup may refer to it, a request is reading it, or a compliance retention applies.
 		if lock := g.Body.Lock; all.pinned(g.Body.Born, g.Died) || leases.ReadsVersion(version) ||
 			lock.Compliance && !now.Passed(time.Unix(lock.Until, 0)) {
 			return nil

@@ -53,6 +53,7 @@ func (s *Service) Map(ctx context.Context, class, target string) error {
 		st := all.ofTarget(target)
 		if st == nil {
 			st = &store{Target: target, Prefix: probed.Prefix}
+			// Generate the secret from which the tier's encryption keys are derived.
 			st.Sealed = s.cfg.Sealer.Seal(settingsTable.Prefix, iam.NewSecret(rand.Text()+rand.Text()))
 			all.Stores = append(all.Stores, st)
 		}
@@ -147,6 +148,7 @@ func (s *Service) enqueueAll(ctx context.Context) error {
 func (s *Service) enqueuePage(ctx context.Context, shard kv.Shard, page []row) (err error) {
 	var b kv.Batch
 	for _, r := range page {
+		// A current version's key is a family byte, an 8-byte bucket ID and the object key.
 		bucket, key := rows.BucketID(binary.BigEndian.Uint64(r.key[1:])), string(r.key[9:])
 		if r.key[0] == rows.FamVersion {
 			if _, key, _, _, err = rows.DecodeKeyed(r.key); err != nil {
@@ -174,6 +176,7 @@ func (s *Service) CheckReplacement(
 	}
 	b, err := open()
 	if err == nil {
+		// The marker object, written by Map, identifies the tier's bucket.
 		err = readMarker(ctx, b, all.ofTarget(target).Marker)
 	}
 	if err != nil && !(sameAddress && errors.Is(err, fs.ErrNotExist)) {

@@ -42,6 +42,7 @@ func (s *Service) settle(ctx context.Context, shard kv.Shard, work row) error {
 	}
 	var b kv.Batch
 	b.IfRevision(work.key, work.Revision)
+	// Keep the entry if another node has begun an upload; the tagMove row marks one in progress.
 	b.IfAbsent(m.name.key(tagMove))
 	b.Delete(work.key)
 	return s.commit(ctx, shard, &b)
@@ -55,6 +56,7 @@ func (m *move) place(ctx context.Context) error {
 		return m.abandon(ctx)
 	}
 	var current body
+	// v.Body is the ID of the tiered copy; zero if the data is local.
 	if !v.Body.IsZero() {
 		if _, err := m.get(ctx, m.shard, rowKey(tagBody, v.Body[:]), &current); err != nil {
 			return err
@@ -64,6 +66,7 @@ func (m *move) place(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// For both to and current.Target, "" means local storage.
 	to := all.destination(v, current.Target)
 	if to != "" && to != current.Target {
 		return m.upload(ctx, to, all.Epoch)
@@ -196,6 +199,7 @@ func (m *move) verifyUpload(ctx context.Context, r *remote, versions map[string]
 	for _, o := range all {
 		switch want, ok := versions[o.Key]; {
 		case !ok:
+		// A bucket without versioning reports no version IDs.
 		case want == "" || o.Version == "" || want == o.Version:
 			found[o.Key] = true
 		default:
@@ -237,6 +241,7 @@ func (m *move) lock(ctx context.Context, id rows.VersionID) error {
 		revision = res.Index
 		return err
 	}
+	// Mark the update as in progress first, so that it is repeated after a crash.
 	if err := save(true); err != nil {
 		return err
 	}

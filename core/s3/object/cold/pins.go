@@ -52,6 +52,7 @@ func (s *Service) Pin(ctx context.Context, place string, snapshot func() error) 
 			all.Epoch++
 		}
 		epoch = all.Epoch
+		// Leave the range open-ended while the snapshot is taken.
 		all.pin(place, epoch, math.MaxInt64)
 		return nil
 	})

@@ -33,6 +33,7 @@ func (m *move) planLock(ctx context.Context, have Lock) (Lock, error) {
 		return next, nil
 	}
 	next.Until = now + lockStep
+	// The current remote retention is not due for renewal yet, so keep it.
 	if have.Compliance && have.Until > now+renewalLead {
 		next.Until = have.Until
 	}
@@ -49,6 +50,7 @@ func (m *move) planLock(ctx context.Context, have Lock) (Lock, error) {
 func (s *Service) renewLocks(ctx context.Context, shard kv.Shard) (controller.Result, error) {
 	due := kv.ScanOptions{Lower: rowKey(tagRenewal), Upper: renewalKey(kv.TimeOf(s.cfg.Store).Latest.Unix(), nil)}
 	return controller.Result{}, s.walk(ctx, shard, due, func(_ *settings, entry row) error {
+		// The work queue key follows the due time.
 		m, err := s.newMove(ctx, shard, entry.key[len(due.Upper):])
 		if err != nil {
 			return err

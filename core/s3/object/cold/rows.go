@@ -113,6 +113,7 @@ func (s *Service) enqueueRecord(
 	ctx context.Context, b *kv.Batch, bucket rows.BucketID, key string, record []byte,
 ) error {
 	p, err := rows.PlacementOf(record)
+	// Local data needs no work if it is STANDARD (class 0) or is stored inline.
 	if err != nil || !p.Cold && (p.Class == 0 || !p.InBlobs) {
 		return err
 	}

@@ -107,6 +107,8 @@ func (s *settings) unmap(class string) {
 // destination returns the target that should hold v's data, which is now in the target current. In both, "" means local
 // storage. A locked version goes only to a tier that supports Object Lock.
 func (s *settings) destination(v *Version, current string) string {
+	// Prefer the tier mapped to v's class. Otherwise stay in the current tier, unless it has no classes left and is
+	// being emptied.
 	for _, st := range []*store{s.ofClass(v.Class), s.ofTarget(current)} {
 		if st != nil && len(st.Classes) > 0 && (st.Locks || v.Lock == Lock{}) {
 			return st.Target

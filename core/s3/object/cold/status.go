@@ -57,6 +57,7 @@ func (s *Service) Status(ctx context.Context) (Status, error) {
 
 // sum adds up a counter across all shards.
 func (s *Service) sum(ctx context.Context, counter []byte) (total int64, _ error) {
+	// Occupied narrows the shards to those with rows in the range.
 	shards, err := kv.Occupied(ctx, s.cfg.Store, kv.IndexShards(s.cfg.Store), span(counter))
 	for _, shard := range shards {
 		v, err := s.cfg.Store.Get(ctx, shard, counter)

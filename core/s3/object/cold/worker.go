@@ -88,6 +88,7 @@ func (s *Service) bucketsWithWork(ctx context.Context, shards []kv.Shard, add fu
 			for _, first := range page {
 				bucket := rows.BucketID(binary.BigEndian.Uint64(first.key[2:]))
 				add(bucket)
+				// Skip the bucket's remaining entries.
 				rest.Lower = workOf(bucket).Upper
 			}
 		}
@@ -102,6 +103,7 @@ func (s *Service) settleBucket(ctx context.Context, b rows.BucketID) (controller
 		return s.settle(ctx, shard, work)
 	})
 	if controller.Throttled(ctx) {
+		// The account's rate limit cut the walk short, so requeue the bucket.
 		return controller.Result{AgainAfter: time.Nanosecond}, err
 	}
 	return controller.Result{}, err

@@ -81,6 +81,7 @@ func (c *Collector) Due(ctx context.Context, now time.Time, max int) ([]repair.E
 			it := view.Scan(due)
 			for ok := it.First(); ok && err == nil && len(entries) < max; ok = it.Next() {
 				var id rows.VersionID
+				// The version ID follows the family byte and the 8-byte due time.
 				copy(id[:], it.Key()[9:])
 				if leases.ReadsVersion(id) {
 					continue
@@ -237,6 +238,7 @@ func (c *Collector) deleteManifest(ctx context.Context, shard kv.Shard, row []by
 
 func deleteChunks(b *kv.Batch, g rows.Garbage) {
 	first := rows.ChunkKey(g.Bucket, g.Key, g.ID, 0)
+	// The last 4 bytes of a chunk's key are its number.
 	b.DeleteRange(first, append(bytes.Clone(first[:len(first)-4]), endOfChunks...))
 }
 

@@ -28,6 +28,7 @@ func (c *Collector) FindMissing(
 	}
 	for _, shard := range kv.IndexShards(c.store) {
 		err := c.eachReference(ctx, shard, func(r Reference) error {
+			// Report each object once. A reference without a blob, which equals its body(), marks a lost row.
 			if r.body() == last {
 				return nil
 			} else if r == r.body() {

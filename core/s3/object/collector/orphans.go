@@ -50,6 +50,7 @@ func (c *Collector) referenced(
 		used, err = (&referenceSearch{view: view, BackRef: n, ref: ref}).anywhere()
 		return err
 	})
+	// On error, report the blob as in use.
 	return used || err != nil, err
 }
 
@@ -154,6 +155,7 @@ func (c *referenceSearch) inRecord(value []byte) (bool, error) {
 		return false, err
 	}
 	switch {
+	// A version in a remote tier still lists its blobs, but no longer uses the local ones.
 	case !r.Cold.IsZero():
 		return false, nil
 	case !r.Is(rows.FlagManifest):
@@ -233,6 +235,7 @@ func (c *referenceSearch) inRenamed() (bool, error) {
 	} else if !errors.Is(err, kv.ErrNotFound) {
 		return false, err
 	}
+	// A version's ID can differ from its write ID, so check every rename from this key.
 	lower := rows.KeyPrefix(rows.FamMoved, c.Bucket, c.Key, 0)
 	it := c.view.Scan(kv.ScanOptions{Lower: lower, Upper: rows.KeyEnd(rows.FamMoved, c.Bucket, c.Key)})
 	live := false

@@ -103,6 +103,7 @@ func (w *references) bucketState(key, value []byte) error {
 }
 
 func (w *references) object(key, value []byte) error {
+	// The key is a family byte, an 8-byte bucket ID and the object key.
 	if len(key) < 9 {
 		return fmt.Errorf("%w: row of an object with a key of %d bytes", rows.ErrMalformed, len(key))
 	}
@@ -158,6 +159,7 @@ func (w *references) orLost(at Reference, err error) error {
 }
 
 func (w *references) body(at Reference, r *rows.Version) error {
+	// Data in a remote tier has no local blobs.
 	if !r.Cold.IsZero() {
 		return nil
 	}

@@ -70,6 +70,7 @@ func (c *Collector) releaseHolders(ctx context.Context, shard kv.Shard, entries 
 		return 0, err
 	}
 	for body := range released {
+		// These entries are being deleted, so none of them may turn out to be the last holder's.
 		body.IfHoldersRemain(&b, 1)
 	}
 	if _, err = c.store.Commit(ctx, shard, &b); errors.Is(err, kv.ErrConditionFailed) {
@@ -81,6 +82,7 @@ func (c *Collector) releaseHolders(ctx context.Context, shard kv.Shard, entries 
 // releaseHolder adds the next step for an entry to b. released counts the holders that b removes from each shared
 // object that still has a holder.
 func releaseHolder(view kv.View, b *kv.Batch, e repair.Entry, released map[rows.SharedBody]int64) error {
+	// Skip the shard (2 bytes) and the kind (1 byte).
 	row := e.Key[3:]
 	v, err := view.Get(row)
 	if errors.Is(err, kv.ErrNotFound) {
@@ -98,6 +100,7 @@ func releaseHolder(view kv.View, b *kv.Batch, e repair.Entry, released map[rows.
 	}
 	b.IfRevision(row, v.Revision)
 	switch {
+	// The counter is lost: drop the entry but keep the blobs.
 	case holders < 0:
 	case holders == 0:
 		if blobs, err := sharedBlobs(view, g.Shared); len(blobs) > len(e.Refs) || err != nil {
@@ -105,6 +108,7 @@ func releaseHolder(view kv.View, b *kv.Batch, e repair.Entry, released map[rows.
 		}
 		b.Delete(g.Shared.HoldersKey())
 		b.Delete(g.Shared.BlobsKey())
+	// This is the last holder. Keep its entry, so that Due returns it again with the blobs.
 	case holders == released[g.Shared]+1:
 		g.Shared.IfHoldersBefore(b, holders)
 		g.Shared.ReleaseHolder(b)
@@ -115,6 +119,7 @@ func releaseHolder(view kv.View, b *kv.Batch, e repair.Entry, released map[rows.
 		released[g.Shared]++
 	}
 	b.Delete(row)
+	// Key is set only if the version had a manifest.
 	if g.Key != "" {
 		deleteChunks(b, g)
 	}

@@ -52,6 +52,7 @@ type Item struct {
 
 // Action returns the action that the rules require for the item's version r. rules may be nil.
 func (i Item) Action(rules *bucketconfig.Lifecycle, now kv.Time, r *rows.Version) bucketconfig.Action {
+	// A wrong clock could expire objects early.
 	if rules == nil || now.Untrusted != nil {
 		return bucketconfig.Action{}
 	}

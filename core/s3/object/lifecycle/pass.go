@@ -183,6 +183,7 @@ func (p *pass) current(_ kv.View, b *Bucket, it kv.Iterator) (Item, bool, error)
 	if err := p.decode(b, &r, it.Value()); err != nil {
 		return Item{}, false, err
 	}
+	// The object key follows the family byte and the 8-byte bucket ID.
 	key := string(it.Key()[9:])
 	item := Item{Key: key, ID: r.ID, day: p.w.cfg.Day}
 	return item, item.Action(b.Rules, p.now, &r) != (bucketconfig.Action{}), nil

@@ -98,6 +98,7 @@ func eventOf(b *Bucket, id string, r *rows.Outbox) eventRecord {
 				Key: eventKey(r.Key), ETag: r.ETag, VersionID: r.VersionID, Sequencer: fmt.Sprintf("%016X", r.ID[:8]),
 			}},
 	}
+	// Changes that the server makes itself, such as lifecycle actions, have no principal.
 	if r.Principal == "" {
 		out.UserIdentity.PrincipalID = "AmazonCustomer:" + b.CanonicalID
 	}

@@ -107,6 +107,7 @@ func (s *Sender) Deliver(ctx context.Context, e *outbox.Entry) error {
 	stored, _ := s.outages.Load(e.Queue)
 	down, _ := stored.(outage)
 	deadline := time.UnixMilli(e.Time).Add(maxAge)
+	// Discard only if the target keeps failing, and has failed at least once after the deadline.
 	if down.failures >= minFailures && down.last.Passed(deadline) && s.now().Passed(deadline) {
 		s.expired.Add(1)
 		s.log.Warn("discarding a notification that is too old", "bucket", b.Name, "target", e.Receiver, "key", e.Key)
@@ -139,6 +140,7 @@ func (s *Sender) TestTargets(
 	}
 	detail := map[string]string{}
 	refuse := func(arn, why string) {
+		// Each refused target adds one numbered name and value pair.
 		i := strconv.Itoa(len(detail)/2 + 1)
 		detail["ArgumentName"+i], detail["ArgumentValue"+i] = arn, why
 	}

@@ -113,6 +113,7 @@ func (o *Outbox) recount(ctx context.Context) error {
 	before := o.waiting.Load()
 	n, err := kv.CountRows(ctx, o.store, allEntries())
 	if err == nil {
+		// Add the difference, so that concurrent updates to the counter are kept.
 		o.waiting.Add(n - before)
 	}
 	return err

@@ -87,6 +87,7 @@ func (p *pass) next(ctx context.Context) []Entry {
 	if p.started >= batchSize && controller.Throttled(ctx) { // a smaller pass would not be worth its read
 		return nil
 	}
+	// Refill at once when idle. Otherwise wait for nextRead, so that rereading the queue takes little of the time.
 	if len(p.ready) == 0 && (len(p.busy) == 0 || time.Now().After(p.nextRead)) && !p.worker.paused(ctx, p.queue) {
 		started := time.Now()
 		if err := p.read(ctx); err != nil {

@@ -105,6 +105,7 @@ func (w *Worker) Run(ctx context.Context) {
 		Name: "replication", Reconcile: w.reconcile, Workers: parallelQueues, Account: w.account, RateLimited: true,
 		MinBackoff: minBackoff, MaxBackoff: retryInterval, Logger: w.cfg.Logger, Metrics: w.cfg.Controllers,
 	})
+	// Start the controller now, and stop it on return.
 	defer replicas.Start(ctx)()
 	find := func(ctx context.Context, c *controller.Controller[shardQueue]) { w.findQueues(ctx, c, replicas) }
 	queues := controller.New(controller.Config[shardQueue]{
@@ -136,6 +137,7 @@ func (w *Worker) account(ctx context.Context, q shardQueue) (string, error) {
 // recount counts the queued entries. It uses at most 1% of the time, because all nodes count the same entries.
 func (w *Worker) recount(ctx context.Context, _ controller.Singleton) (_ controller.Result, err error) {
 	started := time.Now()
+	// A single node sees every change, so its counter needs no correction.
 	if !kv.Standalone(w.outbox.store) {
 		err = w.outbox.recount(ctx)
 	}

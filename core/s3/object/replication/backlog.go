@@ -74,6 +74,7 @@ func (w *Worker) Backlogs(ctx context.Context, scope Scope) ([]Backlog, error) {
 				i, position[flow], all = len(all), len(all), append(all, Backlog{Flow: flow})
 			}
 			l := &all[i]
+			// Pending entries arrive oldest first, so a flow's first one gives its age.
 			if failed {
 				l.Failed, l.Refusal = l.Failed+1, e.Refusal
 			} else if l.Pending, l.PendingBytes = l.Pending+1, l.PendingBytes+e.Size; l.Pending == 1 {

@@ -58,6 +58,7 @@ func (w *Worker) Prepare(
 func (w *Worker) checkDestination(ctx context.Context, b *Bucket, r *bucketconfig.ReplicationRule) error {
 	name := r.Destination()
 	remote, err := w.hasTarget(ctx, b, name)
+	// An operator-defined external target takes precedence over a bucket of the same name.
 	if err != nil || remote {
 		r.Remote = remote
 		return err

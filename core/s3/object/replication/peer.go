@@ -61,8 +61,10 @@ func (w *Worker) Receive(ctx context.Context, account string, o *Offer, body io.
 		return nil, err
 	}
 	if o.Step == StepAnnotate {
+		// Permission for the object covers its annotations, unless a policy explicitly denies them.
 		err = unlessImplicit(allow(actReplicateAnnotation))
 	} else {
+		// If this is denied, the version is replicated without its tags.
 		err = o.keepTagsIf(allow(actReplicateTags))
 	}
 	if err != nil {

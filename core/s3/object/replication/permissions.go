@@ -80,6 +80,7 @@ func (w *Worker) principals(ctx context.Context, b *Bucket, conf *StoredConfig) 
 	}
 	account := b.Owner.AccountID
 	if b.HasPolicy { // the policy may allow users of other accounts to put a configuration
+		// "" selects the principals of all accounts.
 		account = ""
 	}
 	users, err := w.cfg.IAM.Principals(ctx, account)

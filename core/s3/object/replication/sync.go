@@ -61,6 +61,7 @@ func (w *Worker) Sync(ctx context.Context, b *Bucket, from Position, o SyncOptio
 		return nil, invalidRequest("The bucket has no replication rules.")
 	}
 	destinations := b.Config.AllDestinations()
+	// Aim for about 1,024 comparisons per page.
 	byKey, next, err := w.cfg.Objects.Versions(ctx, b, from, 1+1024/len(destinations))
 	if err != nil {
 		return nil, err
@@ -106,6 +107,7 @@ func (w *Worker) Sync(ctx context.Context, b *Bucket, from Position, o SyncOptio
 func selected(b *Bucket, destination string, versions []*Version) (history []comparison) {
 	for _, v := range versions {
 		rule := b.Config.RuleFor(destination, v.Version)
+		// Expired marks a delete marker from a lifecycle rule, which is never replicated.
 		if rule == nil || v.Stored.Detail.Expired {
 			continue
 		}
@@ -207,6 +209,8 @@ func (p *SyncPage) count(history []comparison, from Position, send bool) {
 // last, even if it has that already. Other destinations get the newest first, and so never show an outdated one.
 func toResend(history []comparison) (due []comparison) {
 	history = slices.DeleteFunc(history, func(c comparison) bool { return c.State == Excluded })
+	// If the newest version cannot be sent to an external target, uploading older ones would make one of them current
+	// there.
 	if len(history) == 0 || (history[0].State == Refused || history[0].State == Conflict) &&
 		slices.ContainsFunc(history, func(c comparison) bool { return c.toTarget }) {
 		return nil

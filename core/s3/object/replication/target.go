@@ -104,19 +104,23 @@ func (t *transfer) updateAtTarget(ctx context.Context, id string) error {
 func (t *transfer) compareAtTarget(ctx context.Context) (State, string, error) {
 	v, id := t.version, t.targetVersion()
 	at, found := t.atTarget(id)
+	// unsent means that nothing records a successful upload of this version.
 	unsent := id == "" && (v.Untracked || v.Pending || v.failedAt(at.Name))
+	// Without a recorded ID, this describes the target's current version.
 	have, err := t.cfg.Remote.StatReplica(ctx, at)
 	switch {
 	case err != nil:
 		return "", "", err
 	case v.Marker && v.Latest && (have == nil || have.Marker):
 		return Equal, "", nil
+	// The target keeps no versions, so a noncurrent one cannot be compared.
 	case !found && id == rows.NullVersion:
 		return Unknown, "", nil
 	case have == nil, !found && (unsent || v.failedAt(at.Name)):
 		return Missing, "", nil
 	case !found, id == "" && !unsent && v.Replica && v.KMS && have.Size == v.Size: // SSE-KMS ETags always differ
 		return Unknown, "", nil
+	// The target holds something else. The ETag is compared only if the object there may not be our upload.
 	case v.Marker, have.Marker, have.Size != v.Size, id == "" && (unsent || v.Replica) && have.ETag != v.Stored.ETag():
 		return Missing, "", nil
 	}

@@ -60,6 +60,7 @@ func (t *transfer) deliver(ctx context.Context, e *outbox.Entry) (string, error)
 			err = errLacksVersion()
 		}
 		return "", err
+	// Send the metadata first, and the data only if the destination lacks the version.
 	case event == EventChanged || v.Size > largeBody:
 		if r, err := t.send(ctx, StepPrepare, nil); err != nil || r.State != Missing {
 			return "", err

@@ -160,6 +160,7 @@ func (w *Worker) withTransfer(
 	if t.rule.Remote {
 		r.target = destination
 	}
+	// Small remote transfers are limited by latency, so more of them run at once.
 	if !r.large && (r.peer || r.target != "") {
 		slots = 128
 	}

@@ -18,6 +18,7 @@ func (t *AnnotationSet) Renamed(from, to string) *AnnotationSet {
 		return nil
 	}
 	n := *t
+	// Key is the object key under which the rows are stored; "" means the object's current key.
 	if n.Key == "" {
 		n.Key = from
 	}

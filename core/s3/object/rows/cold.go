@@ -18,6 +18,7 @@ func PlacementOf(data []byte) (Placement, error) {
 	if err != nil {
 		return Placement{}, err
 	}
+	// The fields follow the order of Version.Encode. The skipped one is the modification time.
 	id, size, _, class := w.id(), w.size(), w.size(), w.Byte()
 	return Placement{id, class, size > 0 && !r.Is(FlagMarker|FlagInline|FlagInRecord), r.Is(flagCold)}, w.Err
 }

@@ -16,12 +16,15 @@ import (
 
 // families declares which account's metadata budget each of this package's control shard rows is charged to.
 func families() []controlstore.Family {
+	// A configuration row has its bucket's owner. CtlConfig and CtlConfigList have the same length, so this serves
+	// both.
 	bucket := func(key, _ []byte) []byte {
 		d := keys.Decode(key[len(CtlConfig):])
 		return NameKey(d.String())
 	}
 	// An account, a bucket or a node has at most one small row of each of the other kinds.
 	return append(slices.Concat(controlstore.Unowned("s3."), controlstore.Uncounted(CtlAccess, ctlCount)),
+		// "a" is the stored name of Bucket.Account.
 		controlstore.Family{Prefix: CtlName, Weight: controlstore.Indexed, Owner: controlstore.Field("a")},
 		controlstore.Family{Prefix: CtlAccount, Owner: controlstore.Field("a")},
 		controlstore.Family{Prefix: CtlConfig, Weight: controlstore.Parsed, Parent: bucket},
@@ -31,6 +34,7 @@ func families() []controlstore.Family {
 // Declaration declares the rows of S3 in the control shard.
 func Declaration() table.Declaration {
 	return table.Declaration{
+		// Compute-only hosts get only the rows that map buckets to shards.
 		Prefixes: []string{"s3."}, Families: families(), Hosts: share.Broadcast(CtlShards, CtlSpread),
 		Tagged: []table.Tagged{{Service: "s3", Each: eachBucket}},
 		Meters: []meter.Meter{{Prefix: CtlName, Read: meterBucket}}, Products: meter.Products{product()},

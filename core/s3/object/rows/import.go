@@ -44,6 +44,7 @@ func (m *Import) append(b []byte) []byte {
 }
 
 func (r *Decoder) imported() *Import {
+	// Each string is prefixed with its length.
 	m := &Import{ID: string(r.Bytes(r.Count(1))), ETag: string(r.Bytes(r.Count(1)))}
 	m.Stamp = Stamp{r.uvarint(), r.uvarint(), r.uvarint(), r.Byte() != 0}
 	return m

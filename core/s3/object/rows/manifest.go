@@ -120,6 +120,7 @@ func decodeTable(data []byte) ([]chunkStart, error) {
 		return nil, err
 	}
 	r := Decoder{Rest: body}
+	// An entry is three varints, so it takes at least 3 bytes.
 	starts := make([]chunkStart, r.Count(3))
 	for i := range starts {
 		starts[i] = chunkStart{
@@ -138,6 +139,7 @@ func decodeChunk(data []byte) ([]Part, error) {
 		return nil, err
 	}
 	r := Decoder{Rest: body}
+	// The smallest part has a number, a size, an MD5 and two counts.
 	parts := make([]Part, r.Count(1+1+16+1+1))
 	for i := range parts {
 		r.part(&parts[i])
@@ -188,6 +190,7 @@ func (m *Manifest) chunk(i int) ([]Part, error) {
 
 // Each calls fn with every part from ordinal on, and the part's offset in the object, until fn returns false.
 func (m *Manifest) Each(ordinal int, fn func(ordinal int, offset int64, p *Part) bool) error {
+	// Chunks are numbered from 1, so the index of the first later start is the number of the chunk that holds ordinal.
 	first := sort.Search(len(m.Starts), func(i int) bool { return m.Starts[i].ordinal > ordinal })
 	for i := max(first, 1); i <= len(m.Starts); i++ {
 		parts, err := m.chunk(i)

@@ -14,6 +14,7 @@ import (
 
 // NewShardMap returns a map that assigns equal ranges of bucket IDs to the index shards.
 func NewShardMap(shards int) *ShardMap {
+	// Shard 0 is the control shard.
 	n := shards - 1
 	m := &ShardMap{Version: 1, Ranges: make([]ShardRange, n)}
 	for i := range n {

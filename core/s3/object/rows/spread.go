@@ -36,6 +36,7 @@ func random() uint64 {
 // NewSpread returns the widest Spread without a used ID. shards includes the control shard.
 func NewSpread(used []BucketID, shards int) Spread {
 	s, from := Spread{Shards: uint16(shards - 1)}, BucketID(1)
+	// Find the widest gap between used IDs. spreadZone closes the last gap.
 	for _, id := range slices.Sorted(slices.Values(append(slices.Clone(used), spreadZone))) {
 		if id < from || id > spreadZone {
 			continue
@@ -66,6 +67,7 @@ func DecodeSpread(data []byte) (s Spread, err error) {
 func (m *ShardMap) Overlay(s Spread, shardOf func(kv.Shard) kv.Shard) {
 	start := func(i uint16) BucketID { return s.From + BucketID(uint64(i)*s.Width) }
 	end := start(s.Shards)
+	// IDs beyond the spread must keep their shard.
 	after := m.Bucket(end).shard
 	m.Ranges = slices.DeleteFunc(m.Ranges, func(r ShardRange) bool {
 		id := BucketID(binary.BigEndian.Uint64(r.From))

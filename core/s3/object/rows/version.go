@@ -60,6 +60,7 @@ func (r *Version) Is(flag uint64) bool { return r.Flags&flag != 0 }
 // Encode returns the stored form of the record.
 func (r *Version) Encode() []byte {
 	b := make([]byte, 0, 128+r.Detail.Msgsize())
+	// These flags mark optional fields, so derive them from the fields.
 	flags := r.Flags &^ (flagOwner | flagNullBelow | flagImported | flagShared | flagCold)
 	if !r.Cold.IsZero() {
 		flags |= flagCold

@@ -46,6 +46,7 @@ func (x Instances) awaitRecovery(ctx context.Context, account, id string) error 
 
 // Authorize implements alarm.Instances.
 func (x Instances) Authorize(ctx context.Context, by iam.Author, action, instance string) error {
+	// Resume turns the stored author into a caller with its current permissions.
 	who, err := x.Policy.Resume(ctx, by)
 	if err != nil {
 		return err

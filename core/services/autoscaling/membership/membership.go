@@ -34,6 +34,7 @@ func TargetState(ctx context.Context, store kv.Store, i *records.Instance) (stri
 	}
 	value, err := store.Get(ctx, kv.Control, Row(i.Account, i.ID))
 	if err != nil {
+		// A missing row means InService.
 		return InService, records.IgnoreNotFound(err)
 	}
 	return string(value.Data), nil

@@ -31,7 +31,8 @@ type LogFile struct {
 
 // accessLog holds the lines that await delivery.
 type accessLog struct {
-	kind     int
+	kind int
+	// finished is called, with mu held, when a file is ready for delivery.
 	finished func()
 
 	mu       sync.Mutex
@@ -114,6 +115,7 @@ func (x *exchange) logLine() (line string, compress bool) {
 		target = x.target.address(x.backend.Port)
 	}
 	if !x.responded.IsZero() { // a response is passed on as it comes
+		// Request, target and response processing times, with 6 decimals for the classic type and otherwise 3.
 		times = fmt.Sprintf("%.[1]*[2]f %.[1]*[3]f %.[1]*[4]f", either(x.classic(), 6, 3),
 			x.forwarded.Sub(x.began).Seconds(), x.responded.Sub(x.forwarded).Seconds(), 0.0)
 	}

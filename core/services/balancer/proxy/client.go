@@ -44,6 +44,7 @@ func (c Client) open(ctx context.Context, r request) (conn net.Conn, out respons
 		return nil, out, err
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	// opAwait blocks until the status changes, so it has no deadline.
 	if r.Op != opAwait {
 		_ = conn.SetDeadline(time.Now().Add(callTimeout))
 	}
@@ -76,6 +77,7 @@ func (c Client) Configure(ctx context.Context, cfg *Config, lastCall func()) err
 		if failed != nil {
 			return failed
 		}
+		// The old proxy has freed the control socket, but keeps accepting clients until this connection closes.
 		defer former.Close()
 		err = ErrNotRunning
 	}
@@ -164,6 +166,7 @@ func (c Client) Collect(ctx context.Context) (map[string]*Metrics, error) {
 // deliver has returned nil. flush finishes the open file.
 func (c Client) TakeLogs(ctx context.Context, flush bool, deliver func(*LogFile) error) error {
 	r := request{Op: opLog, Flush: flush}
+	// The proxy is not trusted, so take no more files than it can hold.
 	for range balancer.LogKinds * (MaxFiles + 1) {
 		out, err := c.call(ctx, r)
 		if out.File == nil {

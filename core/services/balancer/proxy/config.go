@@ -110,6 +110,7 @@ func (c *Config) DefaultGroup(l *balancer.Listener) *Group {
 func (c *Config) Usable(g *Group, n Node, results map[string]Result) []Member {
 	all, healthy := c.preferred(g, n, results)
 	if len(healthy) == 0 {
+		// The zero Node selects the members of all zones.
 		if anywhere, healthyAnywhere := c.preferred(g, Node{}, results); len(all) == 0 || len(healthyAnywhere) > 0 {
 			all, healthy = anywhere, healthyAnywhere
 		}

@@ -16,6 +16,7 @@ func (x *exchange) mitigateDesync() bool {
 		return true
 	}
 	bodiless := r.Method == http.MethodGet || r.Method == http.MethodHead
+	// After an ambiguous request, both the client's and the target's connection are closed.
 	x.ambiguous = bodiless && r.ContentLength != 0
 	for name := range r.Header {
 		x.ambiguous = x.ambiguous || resembles(name, "Content-Length") || resembles(name, "Transfer-Encoding")

@@ -85,6 +85,7 @@ func (x *exchange) chooseGroup() (chosen *pool) {
 	}
 	total := 0
 	for _, w := range action.Forward {
+		// Weighted reservoir sampling.
 		if total += w.Weight; w.Weight > 0 && rand.IntN(total) < w.Weight {
 			chosen = pools[w.Group]
 		}
@@ -113,6 +114,7 @@ func (x *exchange) try(send func() error) error {
 		}
 		x.proxy.meter.add(x.pool.ID, ConnectErrors)
 		other := x.pool.choose(x.node.Addr(), x.client.Addr(), x.target)
+		// A request body that has been partly consumed cannot be resent.
 		if attempt == 2 || other == nil || x.received.Load() > 0 {
 			return err
 		}
@@ -123,6 +125,7 @@ func (x *exchange) try(send func() error) error {
 // end counts and logs the exchange.
 func (x *exchange) end() {
 	x.proxy.meter.count(x)
+	// A Network Load Balancer logs only TLS connections.
 	if b := x.table.Balancer; b.Attributes.AccessLog.Enabled && (b.Type != balancer.Network || x.tls != nil) {
 		x.proxy.logs[balancer.AccessLogs].write(x.logLine())
 	}

@@ -43,6 +43,7 @@ func (p *Proxy) checkHealth(ctx context.Context, t *target, c checker) {
 		if known.Healthy {
 			lastHealthy = time.Now()
 		}
+		// A target that was healthy keeps its connections for the unhealthy draining interval.
 		r.Draining = !r.Healthy && (known.Healthy || known.Draining) && time.Since(lastHealthy) < c.unhealthyDrain
 		if ctx.Err() == nil && c.changes(known, r, inARow) {
 			p.setResult(t, c.group, r)
@@ -59,7 +60,9 @@ func (p *Proxy) setResult(t *target, group string, r Result) {
 	}
 	table := p.table.Load()
 	g := table.pools[group]
+	// Recompute which of the group's targets get traffic.
 	p.fill(table, g)
+	// An unhealthy target stays in use if its group fails open.
 	if table.Balancer.Type == balancer.Network && !g.Keeps(r) && !g.uses(t) {
 		p.upstream.closeIf(func(c *conn) bool { return c.owner == t })
 	}

@@ -37,6 +37,7 @@ func (s *socket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer x.end()
 	defer p.requests.Add(-1)
 	switch {
+	// busy means that the proxy is short of memory.
 	case p.requests.Add(1) > maxRequests || p.busy.Load():
 		x.fail(http.StatusServiceUnavailable)
 	case r.Method == http.MethodConnect || r.URL.Opaque != "" || x.isAmbiguous() || !x.mitigateDesync():
@@ -47,6 +48,7 @@ func (s *socket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		x.fail(http.StatusRequestURITooLong)
 	case strings.Count(strings.Join(r.Header[forwardedFor], ","), ",") >= maxForwardedFor:
 		x.fail(statusTooManyHops)
+	// sessions is set only if a rule uses OIDC. fail also sends the redirect after a successful sign-in.
 	case t.sessions != nil && r.TLS != nil && r.URL.Path == callbackPath:
 		x.fail(x.finishSignIn())
 	case t.sessions != nil && r.TLS != nil && r.URL.Path == publicKeyPath+t.sessions.id:
@@ -65,6 +67,7 @@ func (x *exchange) applyRules() {
 		x.trace = trace(x.request.Header.Get(traceID), x.began)
 	}
 	switch a := &x.rule.Action; {
+	// authenticate has already responded.
 	case !x.authenticate():
 	case a.Response != nil:
 		x.respond(a.Response.Status, cmp.Or(a.Response.ContentType, "text/plain")+"; charset=utf-8", a.Response.Body)
@@ -120,6 +123,7 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 	case settings.PreserveHost || x.classic():
 	case port == "80" || port == "443":
 		r.Out.Host = x.hostname()
+	// The client's Host header has no port.
 	case r.In.Host == x.hostname():
 		r.Out.Host += ":" + port
 	}
@@ -242,6 +246,7 @@ func (x *exchange) WriteHeader(status int) {
 	keepAlive := cmp.Or(x.table.Balancer.Attributes.KeepAliveSeconds, balancer.DefaultKeepAliveSeconds)
 	aged := !x.classic() && time.Since(x.conn().opened) > time.Duration(keepAlive)*time.Second
 	x.status = status
+	// A retired proxy has been replaced by a newer binary, to which the client should reconnect.
 	if aged || x.ambiguous || x.proxy.retired.Load() {
 		x.Header().Set("Connection", "close")
 	}

@@ -43,6 +43,7 @@ func (s *keySet) find(id string, fetch func() Reply) (_ []jose.JSONWebKey, ok bo
 	if keys, _ := within(keysFresh); len(keys) > 0 {
 		return keys, true
 	}
+	// Wait for another request's fetch only if there is no stale key to use meanwhile.
 	if keys, _ := within(keysStale); len(keys) == 0 {
 		s.fetching.Lock()
 	} else if !s.fetching.TryLock() {
@@ -83,6 +84,7 @@ func (x *exchange) validateToken(want *balancer.JWT) int {
 	var standard jwt.Claims
 	var all map[string]any
 	signed := func(k jose.JSONWebKey) bool { return token.Claims(k, &standard, &all) == nil }
+	// Validate alone would accept a token without an expiry, and allows a leeway.
 	valid := slices.ContainsFunc(keys, signed) &&
 		time.Now().Before(standard.Expiry.Time()) && standard.Validate(jwt.Expected{Issuer: want.Issuer}) == nil &&
 		!slices.ContainsFunc(want.Claims, func(c balancer.Claim) bool { return !hasClaim(all[c.Name], c) })

@@ -64,6 +64,7 @@ func withConn(ctx context.Context, client net.Conn) context.Context {
 }
 
 func (c *conn) Read(p []byte) (int, error) {
+	// Count this connection once as having a long header, and close it if there are too many.
 	if c.header.Load() > shortHeader && !c.long.Swap(true) && c.set.long.Add(1) > maxLongHeaders {
 		_ = c.Close()
 	}
@@ -82,6 +83,7 @@ func (p *Proxy) trackConnState(client net.Conn, state http.ConnState) {
 	if secure, ok := client.(*tls.Conn); ok {
 		s = new(secure.ConnectionState())
 		if state == http.StateClosed && !s.HandshakeComplete {
+			// The empty group ID stands for the load balancer as a whole.
 			p.meter.add("", HandshakeErrors)
 		}
 		client, waits = secure.NetConn(), waits && s.NegotiatedProtocol != "h2"

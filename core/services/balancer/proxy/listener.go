@@ -52,6 +52,7 @@ func newListener(c *Config, l *balancer.Listener) (_ *listener, err error) {
 		bestRank := 0
 		for k := range conf.Certificates {
 			c := &conf.Certificates[k]
+			// Prefer an unexpired certificate, and then an exact name match.
 			rank := either(time.Now().Before(c.Leaf.NotAfter), 3, 1) +
 				either(slices.Contains(c.Leaf.DNSNames, hello.ServerName), 1, 0)
 			if rank > bestRank && hello.SupportsCertificate(c) == nil {
@@ -80,6 +81,7 @@ func (p *Proxy) ensureSockets(t *table) (err error) {
 	wanted := map[netip.AddrPort]bool{}
 	for port, l := range t.listeners {
 		for _, n := range t.Nodes {
+			// The kernel forwards IPv4 for some Network Load Balancer listeners. IPv6 always needs the proxy.
 			wanted[netip.AddrPortFrom(n.Addr, uint16(port))] = !t.InKernel(l.Listener)
 			wanted[netip.AddrPortFrom(n.IPv6, uint16(port))] = n.IPv6.IsValid()
 		}
@@ -144,6 +146,7 @@ func (s *socket) Accept() (net.Conn, error) {
 			continue
 		}
 		t, l := s.current()
+		// busy means that the proxy is short of memory.
 		if l == nil || !t.admits(remoteAddr(c)) || p.busy.Load() || p.clients.open.Load() >= maxConnections {
 			p.meter.add("", RejectedConnections)
 			_ = c.Close()

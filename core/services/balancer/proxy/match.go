@@ -33,6 +33,7 @@ func match(pattern, text string, fold bool) bool {
 	if !begins(text, p[:star], fold) {
 		return false
 	}
+	// Each iteration consumes the segment just matched and its star. The last segment must match the end of text.
 	for end := star; end >= 0; end = find(text, p[:star], fold) {
 		p, text = p[star+1:], text[end:]
 		if star = slices.Index(p, anyBytes); star < 0 {

@@ -93,6 +93,7 @@ func (m *meter) count(x *exchange) {
 			return
 		}
 	}
+	// No final response came from a target, so the status counts as the load balancer's own.
 	own := &m.of("").Counts
 	if class := Counter(x.status / 100); class >= 3 && class <= 5 {
 		own[Own3XX+class-3]++

@@ -43,6 +43,7 @@ func (l *listener) verifyClient(s tls.ConnectionState) error {
 		intermediates.AddCert(c)
 	}
 	if l.Mutual.IgnoreExpiry {
+		// Verify has no option to ignore expiry, so extend this copy of the certificate.
 		leaf.NotAfter = time.Now().Add(time.Hour)
 	}
 	chains, err := leaf.Verify(x509.VerifyOptions{
@@ -70,6 +71,7 @@ func (l *listener) describeClient(s *tls.ConnectionState) map[string]string {
 	if l.Mutual.Mode == "" || len(s.PeerCertificates) == 0 {
 		return nil
 	}
+	// Passthrough mode: the target gets the whole unverified chain.
 	if l.trust == nil {
 		return map[string]string{clientCertHeader: escapedPEM(s.PeerCertificates...)}
 	}

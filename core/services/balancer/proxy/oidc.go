@@ -104,6 +104,7 @@ func (x *exchange) checkSession(o *balancer.OIDC) int {
 		return either(err == nil, 0, http.StatusInternalServerError)
 	case o.Unauthenticated == "allow":
 		return 0
+	// A user whose session has expired may sign in again, even with "deny".
 	case o.Unauthenticated == "deny" && !known:
 		return http.StatusUnauthorized
 	}
@@ -140,6 +141,7 @@ func (x *exchange) finishSignIn() int {
 		return http.StatusUnauthorized
 	}
 	o := opt.Value(x.table.authenticating[state.Rule]).Action.OIDC
+	// Refuse if the rule has changed since the sign-in began, or if the response names another issuer.
 	if o == nil || purpose(o) != state.Purpose || cmp.Or(query.Get("iss"), o.Issuer) != o.Issuer {
 		return http.StatusUnauthorized
 	}
@@ -157,6 +159,7 @@ func (x *exchange) saveSession(o *balancer.OIDC, s *session, a Reply) int {
 	var claims map[string]any
 	_ = json.Unmarshal(a.Document, &claims) // a malformed document has no subject
 	subject, _ := claims["sub"].(string)
+	// A renewal must be for the same user. An ID token is optional, but must match if present.
 	if a.Failure != 0 || subject == "" || cmp.Or(s.Subject, subject) != subject || a.Tokens.Access == "" ||
 		a.Tokens.ID != "" && !identifies(a.Tokens.ID, o, subject) {
 		return cmp.Or(a.Failure, http.StatusUnauthorized)
@@ -172,6 +175,7 @@ func (x *exchange) saveSession(o *balancer.OIDC, s *session, a Reply) int {
 	for n := range maxShards {
 		name, shard := fmt.Sprint(o.Cookie, "-", n), sealed[:min(len(sealed), shardBytes)]
 		sealed = sealed[len(shard):]
+		// An empty shard deletes a cookie left over from a larger session.
 		if shard != "" || x.cookie(name) != "" {
 			x.setSecretCookie(name, shard, week)
 		}
@@ -218,6 +222,7 @@ func plainName(header string) string {
 func (t *table) prepareAuthentication(old *table) (err error) {
 	t.authenticating, t.keySets = t.Balancer.AuthenticatingRules(), map[string]*keySet{}
 	for _, r := range t.authenticating {
+		// A rule without JWT uses OIDC. The first such rule sets up the session keys.
 		if j := r.Action.JWT; j != nil {
 			t.keySets[j.KeysURL] = cmp.Or(old.keySets[j.KeysURL], new(keySet))
 		} else if t.reserved == nil {

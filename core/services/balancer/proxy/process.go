@@ -79,6 +79,7 @@ func Main() {
 
 func run() error {
 	signal.Ignore(syscall.SIGPIPE) // standard error leads to a server that may have ended
+	// The server passes the listening control socket as descriptor 3.
 	inherited := os.NewFile(3, controlSocket)
 	control, err := net.FileListener(inherited)
 	if err != nil {
@@ -104,6 +105,7 @@ func run() error {
 	for orphaned := time.After(time.Minute); ; {
 		select {
 		case <-orphaned:
+			// Exit if the server has sent no configuration within the first minute.
 			if c.table.Load() == nil {
 				return nil
 			}
@@ -140,6 +142,7 @@ func (c *controller) serve(conn net.Conn) {
 	if json.NewDecoder(conn).Decode(&r) != nil {
 		return
 	}
+	// left is closed when the caller disconnects.
 	out, left := response{Build: c.build}, make(chan struct{})
 	go func() {
 		defer close(left)

@@ -53,6 +53,7 @@ func (p *Proxy) awaitLookup(q Lookup) Reply {
 	q.ID = rand.Uint64()
 	p.pendingLookups.Store(q.ID, replied)
 	defer p.pendingLookups.Delete(q.ID)
+	// Send q only once: a nil channel disables its case.
 	for lookups := p.lookups; ; lookups = nil {
 		select {
 		case lookups <- &q:

@@ -72,6 +72,7 @@ func New() *Proxy {
 
 // Close ends all connections and health checks.
 func (p *Proxy) Close() {
+	// An empty configuration closes all sockets and stops all health checks.
 	_ = p.Configure(&Config{Balancer: new(balancer.Balancer)})
 	p.stop()
 	p.upstream.closeIf(func(*conn) bool { return true })
@@ -111,6 +112,7 @@ func (p *Proxy) Configure(c *Config) (err error) {
 		p.fill(t, t.pools[id])
 	}
 	for _, l := range c.Balancer.Listeners {
+		// The kernel forwards only IPv4, so a dualstack listener always needs the proxy as well.
 		if !c.InKernel(l) || c.Balancer.Dualstack {
 			var failed error
 			if t.listeners[l.Port], failed = newListener(c, l); failed != nil {

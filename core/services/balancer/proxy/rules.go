@@ -94,7 +94,7 @@ func (x *exchange) charge(text string) bool {
 	return x.matchSteps <= maxMatchSteps
 }
 
-// chargeRegex is like afford, for a regular expression search.
+// chargeRegex is like charge, for a regular expression search.
 func (x *exchange) chargeRegex(r balancer.Regex, text string) bool {
 	x.matchSteps += 2 * r.Size * (1 + len(text))
 	return x.charge(text)

@@ -29,6 +29,7 @@ type entry struct {
 func (e entry) valid(now time.Time) bool { return e.until == 0 || now.Unix() <= e.until }
 
 func readStickyCookie(r *http.Request, name string) (j stickyCookie) {
+	// Prefer the plain cookie. Cross-site requests carry only its CORS copy.
 	c, err := r.Cookie(name + "CORS")
 	if plain, missing := r.Cookie(name); missing == nil {
 		c = plain
@@ -70,6 +71,8 @@ func (x *exchange) stick(response *http.Response) {
 		x.setCookie(response, name, x.target.key, s.Seconds)
 		return
 	}
+	// Application-based stickiness begins when the target sets its cookie. AppSeconds, if set, overrides that cookie's
+	// lifetime.
 	for _, c := range response.Cookies() {
 		if c.Name != s.Cookie && s.Cookie != "*" {
 			continue

@@ -26,6 +26,7 @@ func (x *exchange) relay(client net.Conn) {
 		x.tls, x.handshake = new(c.ConnectionState()), time.Since(x.began)
 	}
 	defer x.end()
+	// These listeners have only the default rule, which is last.
 	x.rule = x.listener.Rules[len(x.listener.Rules)-1]
 	if !x.route() {
 		return
@@ -38,8 +39,10 @@ func (x *exchange) relay(client net.Conn) {
 		return
 	}
 	defer server.Close()
+	// The port selects the listener's idle timeout.
 	server.(*conn).port.Store(int32(x.listener.Port))
 	x.responded = time.Now()
+	// Classic listeners use version 1 of the PROXY protocol, and target groups version 2.
 	if x.backend.ProxyProtocol {
 		// A failure shows at the next use of the connection.
 		_, _ = fmt.Fprintf(server, "PROXY TCP4 %s %s %d %d\r\n", x.client.Addr(), x.node.Addr(), x.client.Port(),

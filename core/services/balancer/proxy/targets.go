@@ -43,6 +43,7 @@ func (p *Proxy) ensureTarget(to *target, t *table, g *Group, m Member) *target {
 		to = &target{key: m.Key, at: netip.AddrPortFrom(m.Addr, uint16(m.Port)), stopChecks: func() {}}
 	}
 	from := to.from.Swap(&m.From)
+	// Keep the transport and its idle connections, unless the timeout or the source address has changed.
 	if old := to.transport.Load(); old == nil || old.ResponseHeaderTimeout != t.idle || *from != m.From {
 		transport := newTransport(g.HTTP2, func(ctx context.Context, _, address string) (net.Conn, error) {
 			return p.connect(ctx, to, address)
@@ -54,6 +55,7 @@ func (p *Proxy) ensureTarget(to *target, t *table, g *Group, m Member) *target {
 		registered: m.Registered.UnixNano(), draining: !m.DrainUntil.IsZero(), proxyProtocol: g.ProxyProtocol,
 		groupName: g.Name(), grpc: g.GRPC, logged: t.Balancer.Attributes.HealthLog.Enabled,
 		unhealthyDrain: time.Duration(either(g.KeepUnhealthy, g.UnhealthySeconds, 0)) * time.Second}
+	// A new or re-registered target starts from the server's last known result.
 	if c.registered != to.checker.registered {
 		p.results[m.Key] = m.Result
 	}
@@ -155,10 +157,12 @@ func (p *Proxy) fill(t *table, g *pool) {
 func (g *pool) choose(node, client netip.Addr, avoid *target) (best *target) {
 	all, first := (*g.usable.Load())[node], g.roundRobin.Load()
 	if g.Random || g.SlowStartSeconds > 0 {
+		// Slow start uses weighted random choice only while some target is still ramping up.
 		if t, reduced := g.draw(all, avoid); g.Random || reduced {
 			return t
 		}
 	}
+	// A retry does not advance the round robin.
 	if avoid == nil {
 		first = g.roundRobin.Add(1)
 	}
@@ -200,6 +204,7 @@ func (g *pool) find(j stickyCookie, now time.Time) *target {
 
 // backend returns the protocol, port and stickiness settings with which l reaches the group's targets.
 func (g *pool) backend(l *listener) balancer.Backend {
+	// Only classic listeners have their own Backend.
 	if l.Backend != nil {
 		return *l.Backend
 	}

@@ -15,12 +15,14 @@ func (x *exchange) transform() bool {
 			return false
 		}
 	}
+	// A transform that exceeded the request's work limit looks like a non-match, so check the limit here.
 	return x.matchSteps <= maxMatchSteps
 }
 
 func (x *exchange) transformHost(t balancer.Transform) bool {
 	host, found := x.replace(t, strings.TrimSuffix(x.hostname(), "."))
 	x.newHost = host
+	// Appending a port makes validHost reject a host that already has one.
 	return !found || host != "" && validHost(host+":0")
 }
 

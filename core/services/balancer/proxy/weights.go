@@ -40,6 +40,7 @@ func (g *pool) draw(all []*target, avoid *target) (chosen *target, reduced bool)
 			continue
 		}
 		weight := g.weight(t, now)
+		// Weighted reservoir sampling.
 		if total += weight; rand.Float64()*total <= weight {
 			chosen = t
 		}

@@ -130,6 +130,7 @@ func (s *Store) Append(ctx context.Context, g GroupID, cipher Cipher, name strin
 			return err
 		}
 		if stream.Last != old.Last {
+			// Streams are indexed by last event time. putStream writes the new index entry.
 			c.batch.Delete(c.orderKey(&old))
 		}
 		c.putStream(stream)
@@ -180,6 +181,7 @@ func (s *Store) writeChunks(c *change, cipher Cipher, stream *Stream, events []E
 		c.batch.Put(data, sealed)
 		c.batch.Put(byTime, encode(k))
 		c.batch.Put(byStream, encode(k))
+		// The group's bare key holds its byte counter.
 		c.batch.Add(c.key(""), k.Stored)
 		c.grown += k.Stored
 		if events = events[n:]; len(events) == 0 && k.Plain < chunkBytes {

@@ -15,10 +15,12 @@ const stepRows = 200
 
 func (c *change) deleteChunk(k chunk) {
 	data, byTime, byStream := c.chunkKeys(k)
+	// Fail if a concurrent commit deletes the chunk, so that its bytes are subtracted only once.
 	c.batch.IfExists(byTime)
 	c.batch.Delete(data)
 	c.batch.Delete(byTime)
 	c.batch.Delete(byStream)
+	// The group's bare key holds its byte counter.
 	c.batch.Add(c.key(""), -k.Stored)
 	c.grown -= k.Stored
 }
@@ -92,6 +94,7 @@ func (s *Store) DeleteGroup(ctx context.Context, g GroupID) (done bool, _ error)
 	if done, err := s.Expire(ctx, g, math.MaxInt64); !done {
 		return false, err
 	}
+	// Finally, delete the group's byte counter.
 	return s.step(ctx, g, kv.ScanOptions{Lower: g.key(""), Upper: keys.Next(g.key(""))}, planRow)
 }
 
@@ -99,6 +102,7 @@ func (s *Store) DeleteGroup(ctx context.Context, g GroupID) (done bool, _ error)
 func (s *Store) DeleteAccount(ctx context.Context, account string) (done bool, err error) {
 	counter := accountKey(account)
 	plan := func(c *change, it kv.Iterator) error {
+		// When the account's byte counter goes, stop billing for its bytes.
 		if used, err := kv.DecodeCounter(it.Value()); err == nil && bytes.Equal(it.Key(), counter) {
 			c.batch.IfRevision(counter, it.Revision())
 			s.meter(c, -used)

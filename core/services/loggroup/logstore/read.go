@@ -112,6 +112,7 @@ func (s *Store) Read(ctx context.Context, g GroupID, cipher Cipher, q Query) (Pa
 func (r *reader) walk(v kv.View, key func(int64) []byte) error {
 	var chunks []chunk
 	current := int64(-1)
+	// Chunks are indexed by their last event and never span two hours, so scan to the end of To's hour.
 	bounds := kv.ScanOptions{Lower: key(r.From.Time), Upper: key((r.To.Time/hour + 1) * hour)}
 	err := scan(v, bounds, r.Backward, func(it kv.Iterator) (bool, error) {
 		var k chunk
@@ -121,6 +122,7 @@ func (r *reader) walk(v kv.View, key func(int64) []byte) error {
 		if start := k.Last / hour * hour; start != current {
 			err := r.readHour(chunks)
 			chunks, current = nil, start
+			// Stop if the page has ended (Rest is set) before this hour.
 			if err != nil || !r.enter(Range{Position{Time: start}, Position{Time: start + hour}}) && r.Rest != nil {
 				return false, err
 			}
@@ -170,6 +172,7 @@ func (r *reader) enter(next Range) bool {
 	if !r.overlaps(next) {
 		return false
 	}
+	// Time out only beyond the start position, so that every page makes progress.
 	if r.order(r.start(next), r.start(r.Range)) > 0 {
 		if r.advanced = cmp.Or(r.advanced, time.Now()); time.Since(r.advanced) > pageTime {
 			r.endBefore(next)

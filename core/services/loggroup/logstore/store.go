@@ -101,6 +101,7 @@ func New(index kv.Store, shards int, quotas *quota.Service) *Store {
 }
 
 func (s *Store) shardOf(account string) kv.Shard {
+	// Shard 0 is the control shard.
 	return kv.Shard(1 + crc32.ChecksumIEEE([]byte(account))%uint32(s.shards-1))
 }
 
@@ -168,6 +169,7 @@ func (s *Store) meter(c *change, n int64) {
 
 // Stock implements meter.Locate: it tells usage metering where to read an account's stored log bytes.
 func (s *Store) Stock(_ context.Context, r meter.Resource) (*meter.Stock, error) {
+	// Stored bytes are billed to the account as a whole, not to single groups.
 	if r.ID != "" {
 		return nil, nil
 	}

@@ -28,6 +28,7 @@ type Stream struct {
 // rowBytes is the metadata overhead charged per stream or chunk, in addition to the stream name.
 const rowBytes = 256
 
+// size returns the quota overhead of the stream, and of each of its chunks.
 func (s *Stream) size() int64 { return int64(rowBytes + 3*len(s.Name)) }
 
 func (g GroupID) streamKey(name string) []byte { return g.key(streamRows + name) }
@@ -87,6 +88,7 @@ func (s *Store) Streams(ctx context.Context, g GroupID, l Listing) (page []*Stre
 		prefix, nameAt = g.key(streamsByTime), len(g.key(streamsByTime, 0))
 	}
 	bounds := below(prefix)
+	// The token is "=" followed by the key suffix of the page's first row.
 	if l.After != "" && l.Backward {
 		bounds.Upper = keys.Next(slices.Concat(prefix, []byte(l.After[1:])))
 	} else if l.After != "" {

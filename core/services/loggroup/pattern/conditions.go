@@ -15,6 +15,7 @@ const (
 
 // fields parses the list of a space-delimited pattern. The first name of each item names its field.
 func (p *parser) fields() test {
+	// The message needs a word for each column, except that an ellipsis (the gap) may match none.
 	tests := []test{func(m *Message) bool {
 		return len(m.words()) >= len(p.columns) || len(m.words()) == len(p.columns)-1 && p.gap() >= 0
 	}}
@@ -108,6 +109,7 @@ func (p *parser) comparison() func(string) bool {
 		}
 		return func(text string) bool {
 			x, ok := Number(text)
+			// Turn the comparison into '<', '=' or '>', and test whether the operator contains it.
 			return ok && strings.IndexByte(operator, "<=>"[cmp.Compare(x, bound)+1]) >= 0
 		}
 	}

@@ -149,6 +149,7 @@ func (p *parser) regex() func(string) bool {
 			return regexp.MustCompile(text).MatchString
 		}
 	}
+	// Make the error quote the regular expression.
 	p.rest = text
 	p.fail("at most two valid and short regular expressions without parentheses")
 	return nil

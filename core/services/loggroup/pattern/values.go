@@ -56,6 +56,7 @@ func (m *Message) words() []string {
 	return m.split
 }
 
+// gap returns the index of the ellipsis among the columns, or -1.
 func (p *Pattern) gap() int { return slices.Index(p.columns, ellipsis) }
 
 // column returns the index and the value of a named field in a message with enough fields. Without an ellipsis, the
@@ -87,6 +88,7 @@ func (p *parser) selector() func(*Message) []any {
 	p.expect("$")
 	var path []string
 	for m := step.FindStringSubmatch(p.rest); m != nil; m = step.FindStringSubmatch(p.rest) {
+		// Exactly one of the three groups has matched.
 		path, p.rest = append(path, m[1]+m[2]+m[3]), p.rest[len(m[0]):]
 		if path[len(path)-1] == "*" {
 			p.wildcards++

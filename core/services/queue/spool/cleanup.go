@@ -43,6 +43,7 @@ func Discard(tx table.Tx, spec Spec) error {
 func (s *Store) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, s.KV, controller.New(controller.Config[string]{
 		Name: "discarded-messages", Logger: log, Metrics: metrics, Workers: 2, Reconcile: s.drop,
+		// A key is a 12-digit account ID followed by a spool ID.
 		Account: func(_ context.Context, key string) (string, error) { return key[:12], nil },
 		Sources: []controller.Source[string]{controller.Rows(s.KV, discards.Prefix)},
 	}).Run)

@@ -72,6 +72,7 @@ func (s *spool) deduplicate(key string, m *message) bool {
 		ID     uuid.UUID
 		Number int64
 	}{m.ID, m.Number}
+	// Memos record recent results. The prefix is "s" for sends and "r" for receive attempts.
 	memo := s.recall("s" + key)
 	if memo == nil {
 		s.remember("s"+key, encode(&original))
@@ -142,6 +143,7 @@ func (s *spool) retire(m *message, r *Receive) bool {
 }
 
 func (s *spool) deliver(m *message, hide time.Duration, out *Response) {
+	// lift and place move the message from its current state to hidden for the given time.
 	s.lift(m)
 	m.Received, m.FirstReceived = s.tx.now, cmp.Or(m.FirstReceived, s.tx.clock.Latest.UnixMilli())
 	s.place(m, hide)
@@ -174,12 +176,14 @@ func (s *spool) replayAttempt(r *Receive, out *Response) bool {
 
 func (s *spool) change(c Change) Outcome {
 	switch m := s.load(c.Number); {
+	// The random nonce keeps receipts from being guessed.
 	case m == nil || m.Nonce != c.Nonce:
 		return Missing
 	case s.FIFO && (m.Receives != c.Receives || m.HiddenUntil <= s.tx.now):
 		return Outdated
 	case c.Delete:
 		s.remove(m)
+	// The limit counts from the receive, with a second of tolerance.
 	case s.tx.now-m.Received > (MaxHidden - c.Hide + time.Second).Milliseconds():
 		return TooLong
 	default:
@@ -195,6 +199,7 @@ func (s *spool) move(r *Move, out *Response) {
 	s.reveal()
 	for may := s.workBudget(); out.Moved < r.Max && s.Line.First < s.Line.End && may(); {
 		m := s.front()
+		// The empty Receive has no dead-letter queue, so this only expires the message.
 		if m == nil || s.retire(m, new(Receive)) {
 			continue
 		}
@@ -219,6 +224,7 @@ func (s *spool) sweep(out *Response) {
 		s.tx.scan(s.ID.key(stateRow, s.Numbers.First), s.ID.key(stateRow, s.Numbers.End), func(key *keys.Decoder) bool {
 			s.Numbers.First = int64(key.Uint64())
 			m := s.load(s.Numbers.First)
+			// The scan does not see this transaction's own deletions.
 			if m == nil {
 				return true
 			}
@@ -230,6 +236,7 @@ func (s *spool) sweep(out *Response) {
 			return true
 		})
 	}
+	// Delete expired deduplication records.
 	for may() && s.forgetOne() {
 	}
 	out.More = !may() || s.timersDue()

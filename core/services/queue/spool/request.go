@@ -19,6 +19,7 @@ const (
 	Topics Service = "sns"
 )
 
+// ownerLength is the length of an ID's owner prefix: the service and the 12-digit account ID.
 const ownerLength = len(Queues) + 12
 
 // NewID returns the ID for a new spool. The spool needs no creation.

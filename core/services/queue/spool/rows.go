@@ -162,6 +162,7 @@ func (tx *transaction) open(spec Spec) *spool {
 			s.stored = s.head
 		} else {
 			first := tx.now << 20 // so that sequence numbers keep rising when a purge replaces the queue's spool
+			// Positions start at 1, because 0 means that a message is not in the ready queue.
 			s.Numbers, s.Line = span{first, first}, span{1, 1}
 		}
 		tx.spools[spec.ID] = s
@@ -177,6 +178,7 @@ func (tx *transaction) batch(owner string) (b *kv.Batch, ready []string) {
 	for id, s := range tx.spools {
 		key := []byte(headPrefix + id)
 		b.IfRevision(key, s.revision)
+		// Any write must bump the head's revision, on which concurrent commits are conditional.
 		if s.written || s.head != s.stored {
 			b.Put(key, encode(&s.head, s.ARN))
 		}

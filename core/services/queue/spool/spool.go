@@ -69,6 +69,7 @@ func (s *spool) body(m *message) []byte {
 
 // save writes the state of a message. A message that can be received now joins the ready queue (Line).
 func (s *spool) save(m *message) {
+	// It is visible, has no predecessor in its FIFO group, and is not queued yet.
 	if m.HiddenUntil == 0 && m.Previous == 0 && m.Position == 0 {
 		m.Position, s.wakeWaiters = s.Line.End, true
 		s.Line.End++
@@ -130,6 +131,7 @@ func (s *spool) add(m message, body []byte, delay time.Duration) {
 	m.Nonce, m.Size, m.Arrived = rand.Int64(), int64(len(body)+overhead), s.tx.clock.Latest.UnixMilli()
 	m.Sent, m.Received, m.Previous, m.Next = cmp.Or(m.Sent, m.Arrived), 0, 0, 0
 	if s.FIFO {
+		// A FIFO group is a doubly linked list, and its row holds the number of its last message.
 		s.tx.read(s.ID.key(groupRow)+m.group, &m.Previous)
 		s.set(s.ID.key(groupRow)+m.group, encode(m.Number))
 		if last := s.load(m.Previous); last != nil {
@@ -187,12 +189,14 @@ func (s *spool) reveal() {
 			next = due
 			return false
 		}
+		// The scan does not see this transaction's writes, so the timer may be stale.
 		if m := s.load(number); m != nil && m.HiddenUntil == due {
 			s.lift(m)
 			s.place(m, 0)
 		}
 		return s.hasTimers()
 	})
+	// earliest covers the timers set by this transaction, which the scan has missed.
 	s.Due, s.Lookahead = min(next, s.earliest), min(2*s.Lookahead, MaxHidden.Milliseconds())
 }
 

@@ -58,6 +58,7 @@ type call struct {
 }
 
 func (s *Store) shardOf(account string) kv.Shard {
+	// Shard 0 is the control shard.
 	return kv.Shard(1 + crc32.ChecksumIEEE([]byte(account))%uint32(s.Shards-1))
 }
 

@@ -38,7 +38,7 @@ func (s *Store) Wake(arns []string) {
 	}
 }
 
-// count adjusts a queue's number of long polls by polls and returns its lounge, which is dropped when the number
+// count adjusts a queue's number of long polls by polls and returns its pollQueue, which is dropped when the number
 // reaches zero.
 func (s *Store) count(arn string, polls int) *pollQueue {
 	s.mu.Lock()
@@ -85,6 +85,7 @@ func (s *Store) Poll(ctx context.Context, p Poll) ([]Message, error) {
 			if out == nil || len(out.Messages) > 0 {
 				return opt.Value(out).Messages, err
 			}
+			// The receive stopped with work left, so messages may still be available.
 			if out.More && time.Since(began) < max(p.Wait, time.Second) {
 				continue
 			}
@@ -94,6 +95,8 @@ func (s *Store) Poll(ctx context.Context, p Poll) ([]Message, error) {
 		if left <= 0 {
 			return nil, nil
 		}
+		// Only the poll that holds the turn listens for wake-ups. The others wait for the turn. A nil channel disables
+		// its case.
 		turn, woken := l.turn, l.woken
 		if hasTurn {
 			turn, left = nil, min(left, quiet)

@@ -30,10 +30,12 @@ func booleanWord(word string) (value, ok bool) {
 
 // eachBooleanWord calls visit for the values, but not the keys, that the dialects read differently.
 func eachBooleanWord(n *yaml.Node, visit func(n *yaml.Node, value bool)) {
+	// Style 0 is a plain, unquoted scalar.
 	if value, ok := booleanWord(n.Value); ok && n.Kind == yaml.ScalarNode && (n.Style == 0 || n.Tag == "!!bool") {
 		visit(n, value)
 	}
 	for i, child := range n.Content {
+		// A mapping's content alternates keys and values.
 		if n.Kind != yaml.MappingNode || i%2 == 1 {
 			eachBooleanWord(child, visit)
 		}

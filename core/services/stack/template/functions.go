@@ -69,6 +69,7 @@ func (s *Scope) call(name string, argument any) (any, error) {
 		argument = joinLiterals(argument)
 	}
 	v, err := s.eval(argument)
+	// If any part of the argument is unknown or masked (Opaque), so is the result.
 	if o := OpaqueIn(v); err != nil || o != "" {
 		return o, err
 	}
@@ -95,6 +96,7 @@ func (s *Scope) callWithText(name, text string) (any, error) {
 		resource, attribute, _ := strings.Cut(text, ".")
 		return s.callWithList(name, []any{resource, attribute})
 	case name == "Fn::Base64":
+		// Resolve {{resolve:ssm:...}} now, because the encoding would hide it.
 		v, err := s.resolvePlain(text)
 		if text, known := v.(string); known {
 			v = base64.StdEncoding.EncodeToString([]byte(text))
@@ -145,6 +147,8 @@ func (s *Scope) callWithList(name string, args []any) (any, error) {
 
 // predicate applies a function whose result is a boolean.
 func predicate(name string, args []any) (any, error) {
+	// subset treats a scalar as a list of one. So subset(args, true) means all are true, and subset(true, args) that
+	// any is.
 	logical := len(args) > 0 && len(args) <= 10 && subset(args, []any{true, false})
 	switch {
 	case name == "Fn::Not" && logical && len(args) == 1:
@@ -234,6 +238,7 @@ func (s *Scope) evalInPlace(v any) (_ any, err error) {
 }
 
 func (s *Scope) split(delimiter, text string) (any, error) {
+	// Charge the template's size budget before allocating the list.
 	if err := s.left.spend(32*strings.Count(text, delimiter), 0); err != nil {
 		return nil, err
 	}
@@ -312,6 +317,7 @@ func (s *Scope) substitute(args []any) (any, error) {
 			return nil, err
 		}
 		parts = append(parts, before, value)
+		// max prefers Unknown to Hidden, and either to "".
 		opaque, rest = max(opaque, o), after
 	}
 }

@@ -105,6 +105,7 @@ func (p Parameter) Check(name, text string, steps *int) error {
 	}
 	for _, item := range List(p.Value(text)) {
 		must := p.brokenBound(Text(item))
+		// For a list, AllowedValues may name the items or the whole value.
 		if len(allowed) > 0 && !allowed[Text(item)] && !allowed[text] {
 			must = "be one of AllowedValues"
 		} else if !pattern.matches(Text(item)) {

@@ -95,6 +95,7 @@ func (p *pattern) takeLookaheads(e *syntax.Regexp) error {
 		return nil
 	}
 	program, err := syntax.Compile(e.Sub[0].Simplify())
+	// The instruction that opens capture group n has the argument 2n.
 	p.lookaheads[uint32(2*e.Cap)] = lookahead{program, e.Name == "_not"}
 	e.Sub[0] = &syntax.Regexp{Op: syntax.OpEmptyMatch}
 	return err

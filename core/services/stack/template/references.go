@@ -46,6 +46,7 @@ func concatenate(parts []string) (any, error) {
 // split the start of a reference over several of them.
 func joinLiterals(argument any) any {
 	args := List(argument)
+	// Only the delimiters "" and ":" get this treatment.
 	if len(args) != 2 || args[0] != "" && args[0] != ":" {
 		return argument
 	}

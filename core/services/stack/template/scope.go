@@ -83,6 +83,7 @@ func (s *Scope) Condition(name string) (bool, error) {
 		return false, formatError("Unresolved dependencies [%s]. Cannot reference a condition that is not declared.",
 			errs.Clip(name))
 	}
+	// nil marks a condition that is being evaluated, to detect cycles.
 	s.conditions[name] = nil
 	inner := *s // a condition has the same value in every evaluation
 	inner.section, inner.Mask, inner.Used, inner.Lookup = "Conditions", false, nil, nil

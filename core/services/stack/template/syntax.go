@@ -66,6 +66,7 @@ func (r *jsonReader) node() *yaml.Node {
 		for r.More() {
 			n.Content = append(n.Content, r.node())
 		}
+		// Consume the closing delimiter.
 		_, _ = r.Token()
 	case string:
 		n.Tag, n.Value, n.Style = "!!str", token, yaml.DoubleQuotedStyle
@@ -108,6 +109,7 @@ func (a *allowance) decode(n *yaml.Node, depth int) (v any, err error) {
 		v = decodeScalar(n)
 	}
 	switch name, tagged := strings.CutPrefix(n.Tag, "!"); {
+	// Standard YAML tags, such as !!str, are not functions.
 	case !tagged || name == "" || name[0] == '!':
 		return v, err
 	case name == "Ref" || name == "Condition":
@@ -147,6 +149,7 @@ func (a *allowance) decodeMapping(n *yaml.Node, depth int) (Object, error) {
 			out[key.Value] = v
 			continue
 		}
+		// A YAML merge key (<<) adds only the members that are not set yet.
 		for _, merged := range List(v) {
 			members, _ := merged.(Object)
 			for name, member := range members {

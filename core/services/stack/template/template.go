@@ -236,6 +236,7 @@ func (t *Template) Refuse(problems []Problem) error {
 	byLine := map[string][]string{}
 	for _, p := range problems[:min(len(problems), maxProblems)] {
 		line := t.Line(p.Path...)
+		// Zero padding makes the keys sort by line number.
 		key := fmt.Sprintf("%09d", line)
 		byLine[key] = append(byLine[key],
 			fmt.Sprintf("line %d: %.256s: %s", line, strings.Join(p.Path, "/"), p.Message))

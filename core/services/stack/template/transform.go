@@ -20,6 +20,7 @@ const maxIncludes = 100
 // Transforms returns the names of the transforms that the template uses, and a problem for each unsupported one.
 func (t *Template) Transforms() (names []string, problems []Problem) {
 	walk(t.Root, nil, func(v any, path []string) {
+		// Look only at Fn::Transform, at any depth, and at the top-level Transform section.
 		if len(path) == 0 || path[len(path)-1] != "Fn::Transform" && (len(path) > 1 || path[0] != "Transform") {
 			return
 		}
@@ -50,6 +51,7 @@ func (s *Scope) Expand(read func(url string) (string, error)) (*Template, error)
 	root := maps.Clone(s.Root)
 	delete(root, "Transform")
 	if s.Root["Transform"] != nil {
+		// Treat the Transform section like an Fn::Transform at the root.
 		root["Fn::Transform"] = append(slices.Clone(List(s.Root["Transform"])), List(root["Fn::Transform"])...)
 	}
 	e := expander{scope: NewScope(s.Template, s.Values), read: read, left: maxExpanded}
@@ -133,6 +135,7 @@ func (e *expander) expand(v any, variables map[string]string, depth int) (any, e
 		}
 		for _, part := range parts {
 			members, ok := part.(Object)
+			// A lone snippet that is not an object replaces the whole enclosing object.
 			if !ok && len(o) == 1 && len(parts) == 1 {
 				return part, nil
 			}

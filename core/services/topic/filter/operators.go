@@ -137,6 +137,7 @@ func parseRange(operand any) (test, error) {
 		if !isNumber {
 			return nil, fault("Value of %s must be numeric", operator)
 		}
+		// A range must give its lower bound first, and its upper bound second.
 		if len(terms) == 4 && operator[0] != "><"[i/2] {
 			return nil, fault("Bad numeric range operator: %s", operator)
 		}

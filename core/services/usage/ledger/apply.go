@@ -47,6 +47,7 @@ func (t *tx) settle(r meter.Resource, at int64) *state {
 	key := stateKey(r)
 	s, _ := load[state](t, key)
 	if at > s.Since {
+		// t.lost holds the host's outages, which are not billed.
 		s.accrue(max(s.Since, t.head.Closed), at, t.lost[s.Host], t.writer(r, s))
 		s.Since = at
 	}
@@ -75,6 +76,7 @@ func (t *tx) applyChange(c meter.Change, at int64) error {
 		return nil
 	}
 	next := new(meter.Reading)
+	// An empty reading means that the row is no longer metered.
 	if len(c.Reading) == 0 {
 		t.set(key, nil)
 	} else if err := meter.Schema.Decode(c.Reading, next); err != nil {
@@ -111,6 +113,7 @@ func (t *tx) removeReading(r *meter.Reading, at int64, replaced bool) {
 	case replaced:
 	case r.Tags != "" && s.Rows > 0:
 		t.setTags(r.Resource, s, "")
+	// Keep a deleted resource's state for late counts only if it fits in the account's ledger quota.
 	case s.unused() && !t.charge(r.Resource.Account, at, size):
 		t.set(stateKey(r.Resource), nil)
 	}
@@ -118,6 +121,7 @@ func (t *tx) removeReading(r *meter.Reading, at int64, replaced bool) {
 
 func (t *tx) addReading(r *meter.Reading, at int64) {
 	if r.Resource.Account == "" {
+		// A host outage begins. It stays open until the reading is removed.
 		t.setOutages(r.Host, append(t.lost[r.Host], outage{at, math.MaxInt64}))
 		return
 	}
@@ -166,6 +170,7 @@ func (t *tx) setTags(r meter.Resource, s *state, tags string) {
 func (t *tx) applyDelta(a meter.Amount) {
 	at := t.clampTime(a.At)
 	s := t.settle(a.Resource, at)
+	// A late delta must also be applied to the time that is already settled.
 	s.spread(a.Type, a.N, at, s.Since, t.writer(a.Resource, s))
 	s.addLevel(a.Type, a.N)
 }

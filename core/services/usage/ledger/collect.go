@@ -137,6 +137,7 @@ func (p *pass) listInbox(ctx context.Context, shard kv.Shard) (all [][]byte, err
 			return err
 		})
 	}
+	// Only control shard records have revisions here, and sort in commit order. Others keep their key order.
 	slices.SortStableFunc(all, func(a, b []byte) int { return cmp.Compare(revisions[string(a)], revisions[string(b)]) })
 	return all, err
 }
@@ -171,6 +172,7 @@ func (p *pass) take(ctx context.Context, shard kv.Shard, waiting [][]byte) (n in
 				return fmt.Errorf("ledger: record %q: %w", waiting[n], err)
 			}
 		}
+		// The inbox may be in another shard, so record the consumed keys here. They are deleted after the commit.
 		t.head.TakenFrom, t.head.Taken = uint16(shard), waiting[:n]
 		return nil
 	})

@@ -26,6 +26,7 @@ func (s *state) tagsOn(day int64) string {
 
 // accrue writes the usage of the state's levels over [from, to), excluding outages of its host.
 func (s *state) accrue(from, to int64, lost outages, write writeLine) {
+	// Each iteration writes the time before one outage. The empty outage at the end covers the remainder.
 	for _, o := range append(slices.Clip(lost), outage{to, to}) {
 		for usageType, level := range s.Levels {
 			s.spread(usageType, level, from, min(o.From, to), write)
@@ -42,6 +43,7 @@ func (s *state) spread(usageType string, level, from, to int64, write writeLine)
 		switch {
 		case from%Hour != 0 || to-from < Hour:
 			end = min(to, from-from%Hour+Hour)
+		// Days before a tag change are written singly, so that no line spans the change.
 		case from != day || to-from < Day || day < s.Tagged:
 			end = min(to-to%Hour, day+Day)
 		default:
@@ -49,6 +51,7 @@ func (s *state) spread(usageType string, level, from, to int64, write writeLine)
 		}
 		for rest := level; rest != 0; {
 			part := max(-maxLevel, min(rest, maxLevel))
+			// A line is the first hour of the day, the number of hours, and the amount per hour.
 			write(day, usageType, line{(from - day) / Hour, max((end-from)/Hour, 1), part * min(end-from, Hour)})
 			rest -= part
 		}

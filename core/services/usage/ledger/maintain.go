@@ -26,6 +26,7 @@ func (l *Ledger) Maintain(ctx context.Context, now int64, keepMonths int) error 
 		err = p.collect(ctx)
 	}
 	today := DayOf(now - grace)
+	// Surveyed is when the daily work was last completed.
 	if err != nil || p.head.Surveyed >= today+grace {
 		return err
 	}
@@ -150,6 +151,7 @@ func (l *Ledger) Rewind(ctx context.Context) (wasAhead bool, _ error) {
 		for host, times := range t.lost {
 			for i, o := range times {
 				times[i].From = min(o.From, now)
+				// MaxInt64 marks an outage that has not ended.
 				if o.To != math.MaxInt64 {
 					times[i].To = min(o.To, now)
 				}

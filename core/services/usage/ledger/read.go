@@ -84,6 +84,7 @@ func readPage(v kv.View, head Head, month int64, bounds kv.ScanOptions) (page []
 	defer func() { err = errors.Join(err, sheets.Close(), states.Close()) }()
 	ofSheet := func() []byte { return sheets.Key()[len(prefix) : len(sheets.Key())-1] }
 	ofState := func() []byte { return states.Key()[len(statePrefix):] }
+	// States hold the usage that is still accruing. A closed month has all its usage in sheets.
 	moreSheets, moreStates := sheets.First(), month >= head.Closed && states.First()
 	for size := 0; moreSheets || moreStates; {
 		if !moreStates || moreSheets && bytes.Compare(ofSheet(), ofState()) < 0 {
@@ -131,6 +132,7 @@ func (h *history) divide(cuts []int64, found func(*Usage) error) error {
 	for i, day := range days {
 		types = slices.AppendSeq(types, maps.Keys(h.sheets[day].Lines))
 		at, isCut := slices.BinarySearch(cuts, day)
+		// Add a cut where the tags change inside a period.
 		if i > 0 && h.sheets[day].Tags != h.sheets[days[i-1]].Tags && !isCut && at > 0 && at < len(cuts) {
 			cuts = slices.Insert(slices.Clip(cuts), at, day)
 		}
@@ -144,6 +146,7 @@ func (h *history) divide(cuts []int64, found func(*Usage) error) error {
 			if u.After.Cmp(u.Before) == 0 {
 				continue
 			}
+			// Use the tags of the last sheet before the period's end.
 			later, _ := slices.BinarySearch(days, u.End)
 			u.Tags = h.sheets[days[later-1]].Tags
 			if err := found(&u); err != nil {

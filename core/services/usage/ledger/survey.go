@@ -99,6 +99,7 @@ func (p *pass) surveyRows(ctx context.Context, m meter.Meter, from []byte) (next
 	err = p.rewrite(ctx, bounds, func(_ *tx, it kv.Iterator) error {
 		key := string(it.Key()[len(readingPrefix):])
 		known[key] = bytes.Clone(it.Value())
+		// The metered row is gone, so queue an empty reading.
 		if rows[key].Revision == 0 {
 			rows[key] = kv.Value{}
 		}
@@ -160,11 +161,13 @@ func (p *pass) surveyStock(ctx context.Context, r meter.Resource) error {
 		}
 		var others state
 		err := kv.Read(ctx, p.Store, shard, func(v kv.View) error { return addPendingDeltas(v, r, &others) })
+		// Deltas are still pending, so leave the correction to the next survey.
 		if err != nil || others.Levels != nil {
 			return err
 		}
 	}
 	at := p.now()
+	// The first survey finds data that predates the ledger, which counts from the ledger's start.
 	if p.head.Surveyed == 0 {
 		at = p.head.Began
 	}
@@ -213,6 +216,7 @@ func (p *pass) subtractStock(ctx context.Context, r meter.Resource, stock *meter
 	for next != nil && err == nil {
 		err = kv.Read(ctx, p.Store, stock.Shard, count)
 	}
+	// The whole total was subtracted from the default usage type. Move the counted parts to their own types.
 	for usageType, n := range found {
 		s.addLevel(usageType, -n)
 		s.addLevel(stock.Type, n)

@@ -1,4 +1,5 @@
-// Command greedy runs in a guest and floods the DNS resolver, the metadata service and DHCP for a given duration.
+// Command greedy runs in a guest and floods the DNS resolver, the metadata service and DHCP for a given duration. Its
+// arguments are the DHCP server's address and the duration.
 package main
 
 import (

@@ -17,6 +17,7 @@ var (
 	offsets  *[2]int64 // seconds that are added to the wall clock and to the monotonic one
 )
 
+// shifted, written in assembly, calls the original clock function and adds the offset.
 func shifted()
 func addressOfShifted() uintptr
 

@@ -51,6 +51,7 @@ func (s *Suite) Store(t testing.TB, embedded kv.Store) kv.Store {
 	if s.server == nil {
 		return embedded
 	}
+	// The database's URL is kept in an otherwise unused embedded shard.
 	ctx, row := context.Background(), []byte("database")
 	stored, err := embedded.Get(ctx, 1, row)
 	if errors.Is(err, kv.ErrNotFound) {

@@ -60,6 +60,7 @@ func (c *Creator) Create(ctx context.Context, d *hypervisor.Disk, sizeGiB int, f
 		return errors.Join(c.snapshots.Restore(ctx, from, dev), dev.Close())
 	}
 	switch {
+	// An encrypted raw file cannot be sparse.
 	case d.Format == hypervisor.Raw && d.Key != "":
 		return c.writeInFull(ctx, size, write)
 	case from != nil:
