@@ -82,8 +82,8 @@ var aclFilters = filter.Set[model.NetworkAcl]{
 	Tags: func(x *model.NetworkAcl) map[string]string { return tagMap(x.Tags) },
 }
 
-// entry returns the entry of an ACL that a request describes.
-func entry(
+// decodeACLEntry returns the entry of an ACL that a request describes.
+func decodeACLEntry(
 	cidr, v6, protocol, act *string, num *int, egress *bool, span *model.PortRange, icmp *model.IcmpTypeCode,
 ) (network.ACLEntry, error) {
 	switch {
@@ -145,7 +145,8 @@ func (s *Server) describeNetworkAcls(
 func (s *Server) createNetworkACLEntry(
 	ctx context.Context, c *Call, in *model.CreateNetworkAclEntryRequest,
 ) (*model.Done, error) {
-	e, err := entry(in.CidrBlock, in.Ipv6CidrBlock, in.Protocol, in.RuleAction, in.RuleNumber, in.Egress, in.PortRange,
+	e, err := decodeACLEntry(in.CidrBlock, in.Ipv6CidrBlock, in.Protocol, in.RuleAction, in.RuleNumber, in.Egress,
+		in.PortRange,
 		in.IcmpTypeCode)
 	if err != nil {
 		return nil, err
@@ -157,7 +158,8 @@ func (s *Server) createNetworkACLEntry(
 func (s *Server) replaceNetworkACLEntry(
 	ctx context.Context, c *Call, in *model.ReplaceNetworkAclEntryRequest,
 ) (*model.Done, error) {
-	e, err := entry(in.CidrBlock, in.Ipv6CidrBlock, in.Protocol, in.RuleAction, in.RuleNumber, in.Egress, in.PortRange,
+	e, err := decodeACLEntry(in.CidrBlock, in.Ipv6CidrBlock, in.Protocol, in.RuleAction, in.RuleNumber, in.Egress,
+		in.PortRange,
 		in.IcmpTypeCode)
 	if err != nil {
 		return nil, err

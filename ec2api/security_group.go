@@ -190,18 +190,18 @@ func ruleSpecs(perms []model.IpPermission) ([]network.RuleSpec, error) {
 	return out, nil
 }
 
-// plainRule is a rule that a request specifies by the older parameters instead of IpPermissions.
-type plainRule struct {
+// legacyRule is a rule that a request specifies by the older parameters instead of IpPermissions.
+type legacyRule struct {
 	cidr, protocol, group, owner *string
 	from, to                     *int
 }
 
-func (p plainRule) isSet() bool {
+func (p legacyRule) isSet() bool {
 	return p.cidr != nil || p.protocol != nil || p.group != nil || p.owner != nil || p.from != nil || p.to != nil
 }
 
 // specs returns the rules that a request specifies by IpPermissions or by the older parameters.
-func (p plainRule) specs(perms []model.IpPermission) ([]network.RuleSpec, error) {
+func (p legacyRule) specs(perms []model.IpPermission) ([]network.RuleSpec, error) {
 	switch {
 	case len(perms) > 0 && p.isSet():
 		return nil, queryerr.Combination(

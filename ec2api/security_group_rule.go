@@ -18,7 +18,7 @@ import (
 
 // authorizeRules adds rules to a group.
 func (s *Server) authorizeRules(
-	ctx context.Context, c *Call, group, name *string, egress bool, plain plainRule, perms []model.IpPermission,
+	ctx context.Context, c *Call, group, name *string, egress bool, plain legacyRule, perms []model.IpPermission,
 	tagged []model.TagSpecification,
 ) ([]model.SecurityGroupRule, error) {
 	id, err := s.group(ctx, c, group, name)
@@ -45,7 +45,7 @@ func (s *Server) authorizeRules(
 
 // revokeRules removes rules from a group. The request specifies them by their contents or by ID.
 func (s *Server) revokeRules(
-	ctx context.Context, c *Call, group, name *string, egress bool, plain plainRule, perms []model.IpPermission,
+	ctx context.Context, c *Call, group, name *string, egress bool, plain legacyRule, perms []model.IpPermission,
 	rules []string,
 ) ([]model.RevokedSecurityGroupRule, error) {
 	id, err := s.group(ctx, c, group, name)
@@ -56,7 +56,7 @@ func (s *Server) revokeRules(
 	if err != nil {
 		return nil, err
 	}
-	if err := oneWay("securityGroupRuleIds", len(rules), len(specs)); err != nil {
+	if err := checkRuleSelector("securityGroupRuleIds", len(rules), len(specs)); err != nil {
 		return nil, err
 	}
 	gone, err := s.network.Revoke(ctx, c.Account(), id, egress, specs, rules)
@@ -79,7 +79,7 @@ func (s *Server) updateRuleDescriptions(
 	if err != nil {
 		return err
 	}
-	if err := oneWay("securityGroupRuleDescriptions", len(descriptions), len(specs)); err != nil {
+	if err := checkRuleSelector("securityGroupRuleDescriptions", len(descriptions), len(specs)); err != nil {
 		return err
 	}
 	var byID []network.RuleDescription
@@ -91,8 +91,8 @@ func (s *Server) updateRuleDescriptions(
 	return s.network.SetRuleDescriptions(ctx, c.Account(), id, egress, specs, byID)
 }
 
-// oneWay returns an error unless a request specifies rules either by ID or by IpPermissions, but not both.
-func oneWay(param string, byID, byPermission int) error {
+// checkRuleSelector returns an error unless a request specifies rules either by ID or by IpPermissions, but not both.
+func checkRuleSelector(param string, byID, byPermission int) error {
 	switch {
 	case byID > 0 && byPermission > 0:
 		return queryerr.Combination("The parameter %s may not be used in combination with ipPermissions.", param)
@@ -106,7 +106,7 @@ func oneWay(param string, byID, byPermission int) error {
 func (s *Server) authorizeSecurityGroupIngress(
 	ctx context.Context, c *Call, in *model.AuthorizeSecurityGroupIngressRequest,
 ) (*model.AuthorizeSecurityGroupIngressResult, error) {
-	rules, err := s.authorizeRules(ctx, c, in.GroupId, in.GroupName, false, plainRule{
+	rules, err := s.authorizeRules(ctx, c, in.GroupId, in.GroupName, false, legacyRule{
 		cidr: in.CidrIp, protocol: in.IpProtocol, from: in.FromPort, to: in.ToPort, group: in.SourceSecurityGroupName,
 		owner: in.SourceSecurityGroupOwnerId,
 	}, in.IpPermissions, in.TagSpecifications)
@@ -120,7 +120,7 @@ func (s *Server) authorizeSecurityGroupIngress(
 func (s *Server) authorizeSecurityGroupEgress(
 	ctx context.Context, c *Call, in *model.AuthorizeSecurityGroupEgressRequest,
 ) (*model.AuthorizeSecurityGroupEgressResult, error) {
-	rules, err := s.authorizeRules(ctx, c, in.GroupId, nil, true, plainRule{
+	rules, err := s.authorizeRules(ctx, c, in.GroupId, nil, true, legacyRule{
 		cidr: in.CidrIp, protocol: in.IpProtocol, from: in.FromPort, to: in.ToPort, group: in.SourceSecurityGroupName,
 		owner: in.SourceSecurityGroupOwnerId,
 	}, in.IpPermissions, in.TagSpecifications)
@@ -134,7 +134,7 @@ func (s *Server) authorizeSecurityGroupEgress(
 func (s *Server) revokeSecurityGroupIngress(
 	ctx context.Context, c *Call, in *model.RevokeSecurityGroupIngressRequest,
 ) (*model.RevokeSecurityGroupIngressResult, error) {
-	gone, err := s.revokeRules(ctx, c, in.GroupId, in.GroupName, false, plainRule{
+	gone, err := s.revokeRules(ctx, c, in.GroupId, in.GroupName, false, legacyRule{
 		cidr: in.CidrIp, protocol: in.IpProtocol, from: in.FromPort, to: in.ToPort, group: in.SourceSecurityGroupName,
 		owner: in.SourceSecurityGroupOwnerId,
 	}, in.IpPermissions, in.SecurityGroupRuleIds)
@@ -148,7 +148,7 @@ func (s *Server) revokeSecurityGroupIngress(
 func (s *Server) revokeSecurityGroupEgress(
 	ctx context.Context, c *Call, in *model.RevokeSecurityGroupEgressRequest,
 ) (*model.RevokeSecurityGroupEgressResult, error) {
-	gone, err := s.revokeRules(ctx, c, in.GroupId, nil, true, plainRule{
+	gone, err := s.revokeRules(ctx, c, in.GroupId, nil, true, legacyRule{
 		cidr: in.CidrIp, protocol: in.IpProtocol, from: in.FromPort, to: in.ToPort, group: in.SourceSecurityGroupName,
 		owner: in.SourceSecurityGroupOwnerId,
 	}, in.IpPermissions, in.SecurityGroupRuleIds)

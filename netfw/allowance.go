@@ -127,8 +127,8 @@ func countByOwner(table *link.FlowTable, owner func(netip.Addr) string) (used ma
 	return used, total, err
 }
 
-// take runs a census: it counts a table's connections per owner and enforces the limit.
-func (h *Host) take(c *census, table *link.FlowTable, size int, s sharing) error {
+// runCensus runs a census: it counts a table's connections per owner and enforces the limit.
+func (h *Host) runCensus(c *census, table *link.FlowTable, size int, s sharing) error {
 	used, total, err := countByOwner(table, s.owner)
 	if err != nil {
 		return err
@@ -203,7 +203,7 @@ func (h *Host) countAccounts(size int) error {
 	// holders maps each public address to its network and account.
 	holders := maps.Clone(h.holders)
 	h.allocate.Unlock()
-	return h.take(c, table, size, sharing{
+	return h.runCensus(c, table, size, sharing{
 		owner: func(a netip.Addr) string { return byAddress(holders, a).account },
 		limit: func(used map[string]int) int { return share(size, used) },
 		setFull: func(accounts map[string]bool) error {
@@ -239,7 +239,7 @@ func (n *network) countInstances(size int) error {
 		return err
 	}
 	defer table.Close()
-	return n.host.take(c, table, size, sharing{
+	return n.host.runCensus(c, table, size, sharing{
 		owner: v.instanceAt,
 		limit: func(map[string]int) int { return allowance(size) },
 		setFull: func(instances map[string]bool) error {

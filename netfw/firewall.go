@@ -32,8 +32,8 @@ func (n *network) firewall(want *Network) nft.Firewall {
 	return f
 }
 
-// translate returns the taps for the firewall table.
-func (n *network) translate(want *Network, desired map[string]Interface) []nft.Tap {
+// firewallTaps returns the taps for the firewall table.
+func (n *network) firewallTaps(want *Network, desired map[string]Interface) []nft.Tap {
 	taps := make([]nft.Tap, 0, len(desired))
 	// Keep the order of the list: if two interfaces claim the same address, the first one gets it.
 	seen := make(map[string]bool, len(desired))

@@ -132,7 +132,7 @@ func (n *network) apply(want *Network) error {
 	moved := n.overlay.setRemote(want.Remote)
 	moved = n.setPeerings(want.Peerings) || moved
 	if !same {
-		n.taps = n.translate(want, desired)
+		n.taps = n.firewallTaps(want, desired)
 	}
 	// If the interfaces have not changed, their links need no update.
 	linksCurrent := same && n.linksApplied && n.mtu == want.mtu()

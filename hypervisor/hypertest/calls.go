@@ -15,7 +15,7 @@ import (
 func (s *Suite) testDefine(t *testing.T) {
 	m := s.start(t)
 	_, err := m.d.Get(m.ctx(), m.spec.Name)
-	m.refuse("get before define", err, hypervisor.ErrNotFound)
+	m.wantError("get before define", err, hypervisor.ErrNotFound)
 	m.check("undefine before define", m.d.Undefine(m.ctx(), m.spec.Name))
 
 	m.check("define", m.d.Define(m.ctx(), m.spec))
@@ -27,16 +27,16 @@ func (s *Suite) testDefine(t *testing.T) {
 
 	other := *m.spec
 	other.UUID = hypervisor.UUIDFor("ec2", "someone else")
-	m.refuse("define with another UUID", m.d.Define(m.ctx(), &other), hypervisor.ErrInvalid)
+	m.wantError("define with another UUID", m.d.Define(m.ctx(), &other), hypervisor.ErrInvalid)
 	other = *m.spec
 	other.Memory = 12345
-	m.refuse("define without sense", m.d.Define(m.ctx(), &other), hypervisor.ErrInvalid)
+	m.wantError("define without sense", m.d.Define(m.ctx(), &other), hypervisor.ErrInvalid)
 	m.want(hypervisor.StateOff)
 
 	m.check("undefine", m.d.Undefine(m.ctx(), m.spec.Name))
 	m.check("undefine again", m.d.Undefine(m.ctx(), m.spec.Name))
 	_, err = m.d.Get(m.ctx(), m.spec.Name)
-	m.refuse("get after undefine", err, hypervisor.ErrNotFound)
+	m.wantError("get after undefine", err, hypervisor.ErrNotFound)
 	for {
 		if e := m.event("event of undefine"); e.Kind == hypervisor.EventUndefined && e.VM == m.spec.Name {
 			break
@@ -64,7 +64,7 @@ func (s *Suite) testOwners(t *testing.T) {
 		"reboot": errorOf(stranger.Reboot(m.ctx(), name, time.Second)), "undefine": stranger.Undefine(m.ctx(), name),
 		"define": stranger.Define(m.ctx(), m.spec),
 	} {
-		m.refuse("another owner's "+what, err, hypervisor.ErrForeign)
+		m.wantError("another owner's "+what, err, hypervisor.ErrForeign)
 	}
 	m.check("start", m.d.Start(m.ctx(), name))
 	m.await(hypervisor.StatePaused)
@@ -91,7 +91,7 @@ func (s *Suite) testCalls(t *testing.T) {
 		"resize disk": m.d.ResizeDisk(m.ctx(), name, "none", 1<<30),
 		"limit disk":  m.d.LimitDisk(m.ctx(), name, "none", hypervisor.Limits{}),
 	} {
-		m.refuse(what+" of none", err, hypervisor.ErrNotFound)
+		m.wantError(what+" of none", err, hypervisor.ErrNotFound)
 	}
 	m.check("stop of none", m.d.Stop(m.ctx(), name, time.Second))
 	m.check("destroy of none", m.d.Destroy(m.ctx(), name))
@@ -104,15 +104,15 @@ func (s *Suite) testCalls(t *testing.T) {
 		"resume": m.d.Resume(m.ctx(), name), "pause": m.d.Pause(m.ctx(), name),
 		"reboot": errorOf(m.d.Reboot(m.ctx(), name, time.Second)), "stats": stats,
 	} {
-		m.refuse(what+" of a VM that is off", err, hypervisor.ErrState)
+		m.wantError(what+" of a VM that is off", err, hypervisor.ErrState)
 	}
 	m.check("stop of a VM that is off", m.d.Stop(m.ctx(), name, time.Second))
 	m.check("destroy of a VM that is off", m.d.Destroy(m.ctx(), name))
 	m.check("detach no disk", m.d.DetachDisk(m.ctx(), name, "none"))
 	m.check("detach no interface", m.d.DetachNIC(m.ctx(), name, "02:00:00:00:00:01"))
-	m.refuse("limit no disk", m.d.LimitDisk(m.ctx(), name, "none", hypervisor.Limits{}), hypervisor.ErrNotFound)
-	m.refuse("attach no disk", m.d.AttachDisk(m.ctx(), name, &hypervisor.Disk{}), hypervisor.ErrInvalid)
-	m.refuse("attach no interface", m.d.AttachNIC(m.ctx(), name, &hypervisor.NIC{}), hypervisor.ErrInvalid)
+	m.wantError("limit no disk", m.d.LimitDisk(m.ctx(), name, "none", hypervisor.Limits{}), hypervisor.ErrNotFound)
+	m.wantError("attach no disk", m.d.AttachDisk(m.ctx(), name, &hypervisor.Disk{}), hypervisor.ErrInvalid)
+	m.wantError("attach no interface", m.d.AttachNIC(m.ctx(), name, &hypervisor.NIC{}), hypervisor.ErrInvalid)
 	m.want(hypervisor.StateOff)
 
 	c, err := m.d.Capacity(m.ctx())
@@ -167,7 +167,7 @@ func (s *Suite) testPower(t *testing.T) {
 	m.await(hypervisor.StatePaused, hypervisor.ReasonUser)
 	m.check("start again", m.d.Start(m.ctx(), name))
 	m.want(hypervisor.StatePaused)
-	m.refuse("undefine a VM that is on", m.d.Undefine(m.ctx(), name), hypervisor.ErrState)
+	m.wantError("undefine a VM that is on", m.d.Undefine(m.ctx(), name), hypervisor.ErrState)
 
 	m.check("resume", m.d.Resume(m.ctx(), name))
 	m.await(hypervisor.StateRunning)
@@ -237,19 +237,19 @@ func (s *Suite) testDevicesOff(t *testing.T) {
 	m.check("attach disk again", m.d.AttachDisk(m.ctx(), name, disk))
 	other := *disk
 	other.Path += ".other"
-	m.refuse("attach another disk of the same serial", m.d.AttachDisk(m.ctx(), name, &other), hypervisor.ErrInvalid)
+	m.wantError("attach another disk of the same serial", m.d.AttachDisk(m.ctx(), name, &other), hypervisor.ErrInvalid)
 	m.check("limit disk", m.d.LimitDisk(m.ctx(), name, serial, hypervisor.Limits{IOPS: 100}))
-	m.refuse("resize disk of a VM that is off", m.d.ResizeDisk(m.ctx(), name, serial, 64<<20), hypervisor.ErrState)
+	m.wantError("resize disk of a VM that is off", m.d.ResizeDisk(m.ctx(), name, serial, 64<<20), hypervisor.ErrState)
 	m.check("detach disk", m.d.DetachDisk(m.ctx(), name, serial))
 	m.check("detach disk again", m.d.DetachDisk(m.ctx(), name, serial))
-	m.refuse("limit the disk that is gone", m.d.LimitDisk(m.ctx(), name, serial, hypervisor.Limits{IOPS: 100}),
+	m.wantError("limit the disk that is gone", m.d.LimitDisk(m.ctx(), name, serial, hypervisor.Limits{IOPS: 100}),
 		hypervisor.ErrNotFound)
 	nic := &hypervisor.NIC{Tap: "hypertest-none", MAC: "02:00:00:00:00:01", MTU: 1450}
 	m.check("attach interface", m.d.AttachNIC(m.ctx(), name, nic))
 	m.check("attach interface again", m.d.AttachNIC(m.ctx(), name, nic))
 	moved := *nic
 	moved.Tap = "hypertest-other"
-	m.refuse("attach another interface of the same MAC", m.d.AttachNIC(m.ctx(), name, &moved), hypervisor.ErrInvalid)
+	m.wantError("attach another interface of the same MAC", m.d.AttachNIC(m.ctx(), name, &moved), hypervisor.ErrInvalid)
 	m.check("detach interface", m.d.DetachNIC(m.ctx(), name, nic.MAC))
 	m.check("detach interface again", m.d.DetachNIC(m.ctx(), name, nic.MAC))
 }

@@ -62,7 +62,7 @@ func (s *Suite) testGuest(t *testing.T) {
 	m.await(hypervisor.StateOff, hypervisor.ReasonGuest)
 	m.want(hypervisor.StateOff, hypervisor.ReasonGuest)
 	_, err = m.d.Console(m.ctx(), name)
-	m.refuse("console of a VM that is off", err, hypervisor.ErrState)
+	m.wantError("console of a VM that is off", err, hypervisor.ErrState)
 
 	// The guest shuts down on its own.
 	m.check("start", m.d.Start(m.ctx(), name))

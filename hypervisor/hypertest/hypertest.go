@@ -127,7 +127,7 @@ func (m *testVM) check(what string, err error) {
 	}
 }
 
-func (m *testVM) refuse(what string, err, want error) {
+func (m *testVM) wantError(what string, err, want error) {
 	m.t.Helper()
 	if !errors.Is(err, want) {
 		m.t.Fatalf("%s: error %v, want %v", what, err, want)

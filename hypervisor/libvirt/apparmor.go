@@ -129,7 +129,7 @@ func (d *Driver) closeLayers(ctx context.Context, name, serial string) error {
 		return err
 	}
 	for _, layer := range open {
-		err := d.on(ctx, "close layer of", name, func(l *lv.Libvirt, dom lv.Domain) error {
+		err := d.withDomain(ctx, "close layer of", name, func(l *lv.Libvirt, dom lv.Domain) error {
 			if err := d.unfreeze(dom, layer.Image.Filename); err != nil {
 				return err
 			}

@@ -16,7 +16,7 @@ import (
 
 // consolePath returns the path of the pseudo-terminal of a VM.
 func (d *Driver) consolePath(ctx context.Context, name string) (path string, err error) {
-	err = d.on(ctx, "console", name, func(l *lv.Libvirt, dom lv.Domain) error {
+	err = d.withDomain(ctx, "console", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		v, err := readViews(l, dom)
 		if err != nil {
 			return err

@@ -28,11 +28,11 @@ func readViews(l *lv.Libvirt, dom lv.Domain) (v views, err error) {
 	if err != nil {
 		return v, err
 	}
-	if v.next, err = inactive(l, dom); err != nil {
+	if v.next, err = persistentXML(l, dom); err != nil {
 		return v, err
 	}
 	if m.State.On() {
-		v.now, err = live(l, dom)
+		v.now, err = liveXML(l, dom)
 	}
 	return v, err
 }
@@ -66,7 +66,7 @@ func (d *Driver) AttachDisk(ctx context.Context, name string, disk *hypervisor.D
 	if err := disk.Validate(); err != nil {
 		return fmt.Errorf("attach disk to %s: %w: %w", name, hypervisor.ErrInvalid, err)
 	}
-	return d.on(ctx, "attach disk to", name, func(l *lv.Libvirt, dom lv.Domain) error {
+	return d.withDomain(ctx, "attach disk to", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		v, err := readViews(l, dom)
 		if err != nil {
 			return err
@@ -127,7 +127,7 @@ func (d *Driver) AttachNIC(ctx context.Context, name string, nic *hypervisor.NIC
 	if err := nic.Validate(); err != nil {
 		return fmt.Errorf("attach interface to %s: %w: %w", name, hypervisor.ErrInvalid, err)
 	}
-	return d.on(ctx, "attach interface to", name, func(l *lv.Libvirt, dom lv.Domain) error {
+	return d.withDomain(ctx, "attach interface to", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		v, err := readViews(l, dom)
 		if err != nil {
 			return err
@@ -206,7 +206,7 @@ func (d *Driver) detach(ctx context.Context, op, name string, find func(views) (
 	asked := time.Time{}
 	for {
 		gone := false
-		err := d.on(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
+		err := d.withDomain(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
 			v, err := readViews(l, dom)
 			if err != nil {
 				return err
@@ -288,7 +288,7 @@ func (d *Driver) LimitDisk(ctx context.Context, name, serial string, limits hype
 func (d *Driver) onDisk(
 	ctx context.Context, op, name, serial string, fn func(*lv.Libvirt, lv.Domain, views, string) error,
 ) error {
-	return d.on(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
+	return d.withDomain(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
 		v, err := readViews(l, dom)
 		if err != nil {
 			return err

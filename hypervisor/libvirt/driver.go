@@ -154,9 +154,9 @@ func (d *Driver) call(ctx context.Context, op, name string, fn func(*lv.Libvirt)
 	return nil
 }
 
-// on is like call, but also finds the VM's domain and checks its owner. A domain in the cache is used without a
+// withDomain is like call, but also finds the VM's domain and checks its owner. A domain in the cache is used without a
 // look-up by name: the daemon finds it by its UUID, and returns an error if it no longer exists.
-func (d *Driver) on(ctx context.Context, op, name string, fn func(*lv.Libvirt, lv.Domain) error) error {
+func (d *Driver) withDomain(ctx context.Context, op, name string, fn func(*lv.Libvirt, lv.Domain) error) error {
 	return d.call(ctx, op, name, func(l *lv.Libvirt) error {
 		d.mu.Lock()
 		dom, ok := d.mu.mine[name]
@@ -288,7 +288,7 @@ func (d *Driver) define(ctx context.Context, s *hypervisor.Spec, x *libvirtxml.D
 func (d *Driver) Undefine(ctx context.Context, name string) error {
 	flags := lv.DomainUndefineManagedSave | lv.DomainUndefineSnapshotsMetadata | lv.DomainUndefineNvram |
 		lv.DomainUndefineCheckpointsMetadata
-	err := d.on(ctx, "undefine", name, func(l *lv.Libvirt, dom lv.Domain) error {
+	err := d.withDomain(ctx, "undefine", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		m, err := readVM(l, dom)
 		if err != nil {
 			return err
@@ -296,7 +296,7 @@ func (d *Driver) Undefine(ctx context.Context, name string) error {
 		if m.State.On() {
 			return fmt.Errorf("%w: the VM is %s", hypervisor.ErrState, m.State)
 		}
-		x, err := inactive(l, dom)
+		x, err := persistentXML(l, dom)
 		if err != nil {
 			return err
 		}
@@ -318,7 +318,7 @@ func (d *Driver) Undefine(ctx context.Context, name string) error {
 // Get returns a VM, or ErrNotFound.
 func (d *Driver) Get(ctx context.Context, name string) (hypervisor.VM, error) {
 	var m hypervisor.VM
-	err := d.on(ctx, "get", name, func(l *lv.Libvirt, dom lv.Domain) (err error) {
+	err := d.withDomain(ctx, "get", name, func(l *lv.Libvirt, dom lv.Domain) (err error) {
 		m, err = readVM(l, dom)
 		return err
 	})
@@ -329,12 +329,12 @@ func (d *Driver) Get(ctx context.Context, name string) (hypervisor.VM, error) {
 	return m, nil
 }
 
-// inactive returns a VM's domain XML for its next start. live returns the XML of the current run.
-func inactive(l *lv.Libvirt, dom lv.Domain) (*libvirtxml.Domain, error) {
+// persistentXML returns a VM's domain XML for its next start. live returns the XML of the current run.
+func persistentXML(l *lv.Libvirt, dom lv.Domain) (*libvirtxml.Domain, error) {
 	return readXML(l, dom, lv.DomainXMLInactive|lv.DomainXMLSecure)
 }
 
-func live(l *lv.Libvirt, dom lv.Domain) (*libvirtxml.Domain, error) {
+func liveXML(l *lv.Libvirt, dom lv.Domain) (*libvirtxml.Domain, error) {
 	return readXML(l, dom, 0)
 }
 

@@ -49,8 +49,8 @@ func (d *Driver) EjectNIC(ctx context.Context, name, mac string) error {
 
 // CloseTap removes the backend of a network interface; see hypervisor.Driver.
 func (d *Driver) CloseTap(ctx context.Context, name, mac string) error {
-	return d.on(ctx, "close tap of", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		x, err := live(l, dom)
+	return d.withDomain(ctx, "close tap of", name, func(l *lv.Libvirt, dom lv.Domain) error {
+		x, err := liveXML(l, dom)
 		if err != nil || findNIC(x, mac) == nil {
 			return err
 		}
@@ -69,8 +69,8 @@ func (d *Driver) eject(ctx context.Context, name, alias string, present func(*lx
 	if err := d.Pause(ctx, name); err != nil { // otherwise the guest could select another bus in between
 		return err
 	}
-	err := d.on(ctx, "eject device of", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		x, err := live(l, dom)
+	err := d.withDomain(ctx, "eject device of", name, func(l *lv.Libvirt, dom lv.Domain) error {
+		x, err := liveXML(l, dom)
 		if err != nil || !present(x) {
 			return err
 		}

@@ -47,8 +47,8 @@ func checkAgent(x *lx.Domain) error {
 // FreezeQuiesced is FreezeDisks with frozen file systems; see hypervisor.Driver. It is one call of the daemon, which
 // thaws the guest even if this process has died meanwhile.
 func (d *Driver) FreezeQuiesced(ctx context.Context, name string, disks []hypervisor.Disk) error {
-	err := d.on(ctx, "quiesce", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		x, err := live(l, dom)
+	err := d.withDomain(ctx, "quiesce", name, func(l *lv.Libvirt, dom lv.Domain) error {
+		x, err := liveXML(l, dom)
 		if err != nil {
 			return err
 		}
@@ -66,8 +66,8 @@ func (d *Driver) FreezeQuiesced(ctx context.Context, name string, disks []hyperv
 
 // Thaw thaws the file systems of a guest; see hypervisor.Driver.
 func (d *Driver) Thaw(ctx context.Context, name string) error {
-	err := d.on(ctx, "thaw", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		x, err := live(l, dom)
+	err := d.withDomain(ctx, "thaw", name, func(l *lv.Libvirt, dom lv.Domain) error {
+		x, err := liveXML(l, dom)
 		if err != nil || x.ID == nil || *x.ID < 0 { // only a running VM has an id
 			return err
 		}

@@ -17,8 +17,8 @@ import (
 // Hardware returns the hardware of a VM; see hypervisor.Driver.
 func (d *Driver) Hardware(ctx context.Context, name string) (hypervisor.Hardware, error) {
 	var x *lx.Domain
-	err := d.on(ctx, "read hardware of", name, func(l *lv.Libvirt, dom lv.Domain) (err error) {
-		x, err = live(l, dom)
+	err := d.withDomain(ctx, "read hardware of", name, func(l *lv.Libvirt, dom lv.Domain) (err error) {
+		x, err = liveXML(l, dom)
 		return err
 	})
 	if err != nil {
@@ -63,8 +63,8 @@ func (d *Driver) checkFeatures(ctx context.Context, x *lx.Domain) error {
 	if x.CPU == nil || x.CPU.Model == nil {
 		return nil
 	}
-	return d.on(ctx, "restore", x.Name, func(l *lv.Libvirt, dom lv.Domain) error {
-		now, err := live(l, dom)
+	return d.withDomain(ctx, "restore", x.Name, func(l *lv.Libvirt, dom lv.Domain) error {
+		now, err := liveXML(l, dom)
 		if err != nil {
 			return err
 		}

@@ -21,8 +21,8 @@ const jobPoll = 100 * time.Millisecond
 // Disks returns the files of a VM's disks; see hypervisor.Driver.
 func (d *Driver) Disks(ctx context.Context, name string) (map[string][]string, error) {
 	all := map[string][]string{}
-	err := d.on(ctx, "list disks of", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		x, err := live(l, dom)
+	err := d.withDomain(ctx, "list disks of", name, func(l *lv.Libvirt, dom lv.Domain) error {
+		x, err := liveXML(l, dom)
 		if err != nil || x.ID == nil || *x.ID < 0 || x.Devices == nil { // only a running VM has an id
 			return err
 		}
@@ -40,7 +40,7 @@ func (d *Driver) Disks(ctx context.Context, name string) (map[string][]string, e
 // DiskRequests counts the reads and writes of a guest; see hypervisor.Driver.
 func (d *Driver) DiskRequests(ctx context.Context, name string) (int64, error) {
 	var n int64
-	err := d.on(ctx, "count disk requests of", name, func(l *lv.Libvirt, dom lv.Domain) error {
+	err := d.withDomain(ctx, "count disk requests of", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		// An empty device name sums over all disks.
 		reads, _, writes, _, _, err := l.DomainBlockStats(dom, "")
 		n = reads + writes
@@ -87,7 +87,7 @@ func (d *Driver) FreezeDisks(ctx context.Context, name string, disks []hyperviso
 func (d *Driver) freezeDisks(
 	ctx context.Context, name string, disks []hypervisor.Disk, quiesce lv.DomainSnapshotCreateFlags,
 ) error {
-	return d.on(ctx, "freeze disks of", name, func(l *lv.Libvirt, dom lv.Domain) error {
+	return d.withDomain(ctx, "freeze disks of", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		v, err := readViews(l, dom)
 		if err != nil {
 			return err

@@ -38,8 +38,8 @@ func (d *Driver) Save(ctx context.Context, name string, w io.Writer) error {
 // Migrate writes the state of a VM to w while it runs; see hypervisor.Driver.
 func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
 	var text string
-	err := d.on(ctx, "save", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		x, err := live(l, dom)
+	err := d.withDomain(ctx, "save", name, func(l *lv.Libvirt, dom lv.Domain) error {
+		x, err := liveXML(l, dom)
 		if err != nil {
 			return err
 		}

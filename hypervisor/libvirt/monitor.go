@@ -30,7 +30,7 @@ func (d *Driver) monitor(ctx context.Context, name, command string, arguments ob
 		return err
 	}
 	var text string
-	err = d.on(ctx, command, name, func(l *lv.Libvirt, dom lv.Domain) (err error) {
+	err = d.withDomain(ctx, command, name, func(l *lv.Libvirt, dom lv.Domain) (err error) {
 		text, err = l.QEMUDomainMonitorCommand(dom, string(request), 0)
 		return err
 	})

@@ -20,12 +20,12 @@ const powerButtonInterval = 5 * time.Second
 
 // Start starts a VM, paused before its first instruction.
 func (d *Driver) Start(ctx context.Context, name string) error {
-	return d.on(ctx, "start", name, func(l *lv.Libvirt, dom lv.Domain) error {
+	return d.withDomain(ctx, "start", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		m, err := readVM(l, dom)
 		if err != nil || m.State.On() {
 			return err
 		}
-		x, err := inactive(l, dom)
+		x, err := persistentXML(l, dom)
 		if err != nil {
 			return err
 		}
@@ -90,7 +90,7 @@ func (d *Driver) Pause(ctx context.Context, name string) error {
 func (d *Driver) switchTo(
 	ctx context.Context, op, name string, want hypervisor.State, fn func(*lv.Libvirt, lv.Domain) error,
 ) error {
-	return d.on(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
+	return d.withDomain(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
 		m, err := readVM(l, dom)
 		if err == nil && m.Reason == hypervisor.ReasonSuspendedToRAM { // libvirt can neither resume nor pause such a VM
 			m.State = hypervisor.StateRunning
@@ -110,7 +110,7 @@ func (d *Driver) switchTo(
 
 // Destroy turns a VM off without asking the guest.
 func (d *Driver) Destroy(ctx context.Context, name string) error {
-	err := d.on(ctx, "destroy", name, func(l *lv.Libvirt, dom lv.Domain) error {
+	err := d.withDomain(ctx, "destroy", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		m, err := readVM(l, dom)
 		if err != nil || !m.State.On() {
 			return err
@@ -148,7 +148,7 @@ func (d *Driver) Stop(ctx context.Context, name string, grace time.Duration) err
 		case grace <= 0 || m.State == hypervisor.StatePaused || m.State == hypervisor.StateCrashed:
 			return d.Destroy(ctx, name) // no guest could react to a request
 		case m.State == hypervisor.StateRunning:
-			err := d.on(ctx, "stop", name, func(l *lv.Libvirt, dom lv.Domain) error {
+			err := d.withDomain(ctx, "stop", name, func(l *lv.Libvirt, dom lv.Domain) error {
 				return l.DomainShutdownFlags(dom, lv.DomainShutdownAcpiPowerBtn)
 			})
 			if err != nil && !errors.Is(err, hypervisor.ErrState) && !errors.Is(err, hypervisor.ErrNotFound) {
@@ -194,7 +194,7 @@ func (d *Driver) Reboot(ctx context.Context, name string, grace time.Duration) (
 	events := d.hub.watch(watch, name)
 	<-events // the first event means that the subscription is active
 	press := func(l *lv.Libvirt, dom lv.Domain) error { return l.DomainReboot(dom, lv.DomainRebootAcpiPowerBtn) }
-	if err := d.on(ctx, "reboot", name, press); err != nil {
+	if err := d.withDomain(ctx, "reboot", name, press); err != nil {
 		return false, err
 	}
 	deadline := time.NewTimer(grace)
@@ -216,7 +216,7 @@ func (d *Driver) Reboot(ctx context.Context, name string, grace time.Duration) (
 				return false, fmt.Errorf("reboot %s: %w: the VM went off", name, hypervisor.ErrState)
 			}
 		case <-ask.C:
-			if err := d.on(ctx, "reboot", name, press); err != nil && !errors.Is(err, hypervisor.ErrState) {
+			if err := d.withDomain(ctx, "reboot", name, press); err != nil && !errors.Is(err, hypervisor.ErrState) {
 				return false, err
 			}
 		case <-deadline.C:
@@ -238,7 +238,7 @@ func (d *Driver) wakeAndGet(ctx context.Context, name string) (hypervisor.VM, er
 }
 
 func (d *Driver) reset(ctx context.Context, name string) error {
-	return d.on(ctx, "reset", name, func(l *lv.Libvirt, dom lv.Domain) error {
+	return d.withDomain(ctx, "reset", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		if err := l.DomainReset(dom, 0); err != nil {
 			return err
 		}

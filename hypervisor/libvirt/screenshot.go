@@ -27,7 +27,7 @@ const keyShift = 42
 
 // Screenshot returns a JPEG picture of the first display.
 func (d *Driver) Screenshot(ctx context.Context, name string, wake bool) ([]byte, error) {
-	err := d.on(ctx, "screenshot", name, func(l *lv.Libvirt, dom lv.Domain) error {
+	err := d.withDomain(ctx, "screenshot", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		v, err := readViews(l, dom)
 		switch {
 		case err != nil:

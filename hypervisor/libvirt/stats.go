@@ -14,8 +14,8 @@ import (
 // Stats returns the resource usage of a running VM.
 func (d *Driver) Stats(ctx context.Context, name string) (hypervisor.Stats, error) {
 	var s hypervisor.Stats
-	err := d.on(ctx, "stats", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		x, err := live(l, dom)
+	err := d.withDomain(ctx, "stats", name, func(l *lv.Libvirt, dom lv.Domain) error {
+		x, err := liveXML(l, dom)
 		if err != nil {
 			return err
 		}

@@ -89,7 +89,7 @@ func seedVariables(s *hypervisor.Spec) error {
 // checkVariables turns a VM off whose store was made by a firmware with another layout, because its guest would hang.
 // Older daemons name the firmware only once the VM has started.
 func checkVariables(l *lv.Libvirt, dom lv.Domain) error {
-	x, err := live(l, dom)
+	x, err := liveXML(l, dom)
 	if err != nil || x.OS.NVRam == nil {
 		return err
 	}

@@ -161,8 +161,8 @@ func restart(ctx context.Context, e *env) error {
 	return nil
 }
 
-// both repeatedly overwrites half of the large objects while it reads the other half.
-func both(ctx context.Context, e *env, p payload) (sample, error) {
+// uploadAndDownload repeatedly overwrites half of the large objects while it reads the other half.
+func uploadAndDownload(ctx context.Context, e *env, p payload) (sample, error) {
 	readers := make([]*client, 32)
 	for i := range readers {
 		readers[i] = newClient(e.wire)
@@ -217,7 +217,7 @@ func memory(ctx context.Context, e *env) error {
 	if want := e.million + 64; keys != want {
 		return fmt.Errorf("the listing gave %d keys, want %d", keys, want)
 	}
-	if s, err = both(ctx, e, p); err != nil { // last, because the caches are full then
+	if s, err = uploadAndDownload(ctx, e, p); err != nil { // last, because the caches are full then
 		return err
 	}
 	fmt.Printf("32 uploads and 32 downloads of 64 MiB at once: %.0f MB/s, peak RSS %.0f MiB\n", s.megabytes(),

@@ -44,7 +44,7 @@ func (s *Store) removeAccount(ctx context.Context, account string) (done bool, _
 		}
 	}
 	// Delete the listings last: a retry needs them to find the data.
-	for _, last := range []kv.ScanOptions{listings, below(counterKey(account))} {
+	for _, last := range []kv.ScanOptions{listings, below(seriesCountKey(account))} {
 		if err := s.sweepRange(ctx, shard, last, func(it kv.Iterator, b *kv.Batch) error {
 			b.Delete(bytes.Clone(it.Key()))
 			return nil

@@ -60,8 +60,8 @@ func (f family) key(stream []byte, at int64, suffix string) []byte {
 // laneOf identifies a lane: one hash partition of a node's built-in metrics.
 func laneOf(node string, lane uint8) []byte { return append(keys.AppendString(nil, node), lane) }
 
-// counterKey returns the key that counts an account's custom series.
-func counterKey(account string) []byte { return []byte(counterPrefix + account) }
+// seriesCountKey returns the key that counts an account's custom series.
+func seriesCountKey(account string) []byte { return []byte(counterPrefix + account) }
 
 // bytesKey returns the key that counts an account's custom metric bytes over all spans.
 func bytesKey(account string) []byte { return []byte(counterPrefix + account + "b") }

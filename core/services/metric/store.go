@@ -38,7 +38,7 @@ func NewStore(cfg Config) *Store {
 	for range cfg.Shards {
 		s.contended = append(s.contended, controller.NewFairSemaphore(1, controller.SpareSlots))
 	}
-	cfg.Quotas.AddMeter(quota.MetricSeries, s.meter(counterKey))
+	cfg.Quotas.AddMeter(quota.MetricSeries, s.meter(seriesCountKey))
 	cfg.Quotas.AddMeter(quota.MetricBytes, s.meter(bytesKey))
 	return s
 }
@@ -173,7 +173,7 @@ func (s *Store) planSeries(v kv.View, b *kv.Batch, account string, listings map[
 			b.Put([]byte(key), l.encode())
 		}
 	}
-	return s.charge(v, b, account, quota.MetricSeries, counterKey(account), added)
+	return s.charge(v, b, account, quota.MetricSeries, seriesCountKey(account), added)
 }
 
 // charge adds to the counter of a quota. Only growth can be refused.

@@ -65,7 +65,7 @@ func planExpiry(it kv.Iterator, b *kv.Batch, now time.Time) error {
 	l, err := decodeListing(it.Value())
 	// Only custom series count toward the series quota.
 	if !Reserved(l.Namespace) {
-		b.Add(counterKey(l.Account), -1)
+		b.Add(seriesCountKey(l.Account), -1)
 	}
 	return err
 }

@@ -41,9 +41,9 @@ type Store struct {
 	// block.
 	OnReady func(arn string)
 
-	mu      sync.Mutex
-	lanes   map[string]*lane      // keyed by service and account
-	lounges map[string]*pollQueue // keyed by ARN
+	mu         sync.Mutex
+	lanes      map[string]*lane      // keyed by service and account
+	pollQueues map[string]*pollQueue // keyed by ARN
 }
 
 // lane queues one account's requests for group commit. The first request's goroutine leads, and commits for the others.

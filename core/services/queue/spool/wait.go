@@ -28,7 +28,7 @@ func (s *Store) Wake(arns []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, name := range arns {
-		if l := s.lounges[name]; l != nil {
+		if l := s.pollQueues[name]; l != nil {
 			l.wakes, l.quietUntil = l.wakes+1, time.Time{}
 			select {
 			case l.woken <- struct{}{}:
@@ -43,16 +43,16 @@ func (s *Store) Wake(arns []string) {
 func (s *Store) count(arn string, polls int) *pollQueue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lounges == nil {
-		s.lounges = map[string]*pollQueue{}
+	if s.pollQueues == nil {
+		s.pollQueues = map[string]*pollQueue{}
 	}
-	l := s.lounges[arn]
+	l := s.pollQueues[arn]
 	if l == nil {
 		l = &pollQueue{turn: make(chan struct{}, 1), woken: make(chan struct{}, 1)}
-		s.lounges[arn] = l
+		s.pollQueues[arn] = l
 	}
 	if l.polls += polls; l.polls == 0 {
-		delete(s.lounges, arn)
+		delete(s.pollQueues, arn)
 	}
 	return l
 }
