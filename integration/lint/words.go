@@ -139,7 +139,7 @@ func checkGoTerms(file *ast.File, implementsStore bool, report func(at token.Pos
 	for _, group := range file.Comments {
 		checkTerms(group.Text(), func(_ int, what string) {
 			// The suffix matches both "The" and "the".
-			if !implementsStore || !strings.HasSuffix(what, "he store") {
+			if !implementsStore || !strings.HasSuffix(strings.ToLower(what), "the store") {
 				report(group.Pos(), what)
 			}
 		})
