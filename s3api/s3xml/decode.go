@@ -26,14 +26,22 @@ const (
 // ErrMalformed is wrapped by all errors of Decode.
 var ErrMalformed = errors.New("s3xml: malformed document")
 
-// Decode decodes a document into v by the rules of encoding/xml. root is the name of its root element. Namespaces are
-// ignored, because clients use different ones. Unlike encoding/xml, Decode returns an error for elements that v has no
-// field for, and for anything but whitespace and comments after the root element.
-func Decode(data []byte, root string, v any) error {
+// limitAttributes enforces maxEquals.
+func limitAttributes(data []byte) error {
 	for part := range bytes.SplitSeq(data, []byte("<")) {
 		if len(part) > maxEquals && bytes.Count(part, []byte("=")) > maxEquals {
 			return fmt.Errorf("%w: too many attributes", ErrMalformed)
 		}
+	}
+	return nil
+}
+
+// Decode decodes a document into v by the rules of encoding/xml. root is the name of its root element. Namespaces are
+// ignored, because clients use different ones. Unlike encoding/xml, Decode returns an error for elements that v has no
+// field for, and for anything but whitespace and comments after the root element.
+func Decode(data []byte, root string, v any) error {
+	if err := limitAttributes(data); err != nil {
+		return err
 	}
 	d := xml.NewTokenDecoder(&tokenFilter{d: newDecoder(data), root: new(Describe(root, v))})
 	if err := d.Decode(v); err != nil {

@@ -231,3 +231,12 @@ func TestParse(t *testing.T) {
 		}
 	}
 }
+
+func TestParseLimitsTheAttributesOfOneTag(t *testing.T) {
+	for n, want := range map[int]error{10: nil, 40_000: s3xml.ErrMalformed} {
+		data := "<Delete" + strings.Repeat(` a=""`, n) + "/>"
+		if _, err := s3xml.Parse([]byte(data), s3xml.Element{Name: "Delete"}); !errors.Is(err, want) {
+			t.Errorf("with %d attributes, Parse returned %v, want %v", n, err, want)
+		}
+	}
+}

@@ -55,6 +55,9 @@ type Node struct {
 // Parse parses a document and checks it against the description of its root element. The children of each node are in
 // the order of the description.
 func Parse(data []byte, root Element) (*Node, error) {
+	if err := limitAttributes(data); err != nil {
+		return nil, err
+	}
 	g := &tokenFilter{d: newDecoder(data), root: &root}
 	for {
 		t, err := g.Token()
