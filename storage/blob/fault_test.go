@@ -145,6 +145,22 @@ func TestWriteErrorsLoseNoAcknowledgedBlob(t *testing.T) {
 	}
 }
 
+func TestHealthyIndexIsKeptWhenDescriptorsRunOut(t *testing.T) {
+	mem := vfs.NewMem()
+	r := open(t, options(mem))
+	r.put(ref(1, 1000))
+	testutil.Must(t, r.Close())
+	_, err := blob.Open(t.Context(), options(errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpOpen && strings.Contains(op.Path, "OPTIONS") {
+			return syscall.EMFILE
+		}
+		return nil
+	}))))
+	if !errors.Is(err, syscall.EMFILE) || strings.Contains(mem.String(), ".damaged") {
+		t.Errorf("Open returned %v, and left these files:\n%s", err, mem)
+	}
+}
+
 // TestDeviceFailsAfterAFailedSync checks that a device fails after a failed sync, because it is unknown which data is
 // on disk.
 func TestDeviceFailsAfterAFailedSync(t *testing.T) {

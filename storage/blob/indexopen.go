@@ -72,9 +72,10 @@ func openEngine(o Options, dir string, readOnly bool, fatal func(string, error) 
 	} else if err != nil {
 		return nil, fmt.Errorf("blob: open index: %w", err)
 	}
+	mark := x.mark // the returns below set x to nil
 	defer func() {
 		if err != nil {
-			_ = x.mark.Close()
+			_ = mark.Close()
 		}
 	}()
 	po := &pebble.Options{
@@ -110,9 +111,10 @@ func openEngine(o Options, dir string, readOnly bool, fatal func(string, error) 
 		}
 		return x, nil
 	}
-	// Every error that does not come from the operating system is treated as damage, because the index can be rebuilt.
+	// The index can be rebuilt, so missing or unreadable files and all of Pebble's own errors count as damage. Other
+	// errors from the operating system, such as a lack of descriptors, say nothing about the index.
 	var errno syscall.Errno
-	if errors.As(err, &errno) && errno != syscall.ENOENT || errors.Is(err, os.ErrPermission) {
+	if errors.As(err, &errno) && errno != syscall.ENOENT && errno != syscall.EIO || errors.Is(err, os.ErrPermission) {
 		return nil, fmt.Errorf("blob: open index: %w", err)
 	}
 	return nil, fmt.Errorf("%w: %w", errDamagedIndex, err)
