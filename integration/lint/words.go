@@ -138,7 +138,6 @@ func checkTerms(text string, report func(offset int, what string)) {
 func checkGoTerms(file *ast.File, implementsStore bool, report func(at token.Pos, what string)) {
 	for _, group := range file.Comments {
 		checkTerms(group.Text(), func(_ int, what string) {
-			// The suffix matches both "The" and "the".
 			if !implementsStore || !strings.HasSuffix(strings.ToLower(what), "the store") {
 				report(group.Pos(), what)
 			}
