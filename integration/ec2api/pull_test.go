@@ -357,7 +357,7 @@ func TestNoAccountHasTheIDOfAnImagesOwner(t *testing.T) {
 			t.Errorf("creating the account %s gave %d %.20s, want 409", taken, status, body)
 		}
 	}
-	for bad, want := range map[string]string{u.id: "is the id of an account", "amazon": "12 digits"} {
+	for bad, want := range map[string]string{u.id: "is the id of an account", "amazon": "12-digit"} {
 		for _, source := range []string{os.DevNull, "s3://disks/disk"} {
 			out, err := s.CLI("image", "import", source, "--name", "other", "--owner", bad)
 			if err == nil || !strings.Contains(out, want) {

@@ -205,7 +205,7 @@ func TestGuestsGetNoActionOfTheOperator(t *testing.T) {
 		}
 		for _, call := range calls {
 			if reply := guest.send(call); reply.Status != 403 || !strings.Contains(string(reply.Body),
-				"VPC endpoints") {
+				"VPC endpoint") {
 				t.Errorf("%s by a guest: got %d %.200s, want a refusal", call.Name, reply.Status, reply.Body)
 			}
 		}

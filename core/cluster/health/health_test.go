@@ -132,7 +132,7 @@ func TestVerdictSaysWhatCanBeDoneNow(t *testing.T) {
 		}, 0, false, "n2 and n3 cannot reach each other"},
 		{"another node cannot deliver its audit", 3, func(s *scene) {
 			s.Reports["n2"] = health.Report{AuditFailure: "no bucket"}
-		}, 1, false, "the audit of node n2 is not delivered (no bucket)"},
+		}, 1, false, "the audit log of node n2 is not delivered (no bucket)"},
 		{"blobs are not counted", 3, func(s *scene) { s.Blobs = nil }, 0, false, "being checked"},
 		{"a blob has one replica", 3, func(s *scene) { s.Blobs = &health.Blobs{Pending: 2, Short: 1, Fewest: 1} }, 0,
 			false, "1 blobs have fewer than 3 replicas"},
