@@ -106,7 +106,7 @@ test('the properties of a bucket are set and removed @long', async ({ ui, page, 
   await page.getByRole('tab', { name: 'Properties' }).click();
   await change(ui, 'Versioning', 'Edit versioning', 'Suspended', () => ui.choose('Status', /^Suspended/));
   await change(ui, 'Versioning', 'Edit versioning', 'Enabled', () => ui.choose('Status', 'Enabled'));
-  await change(ui, 'Default encryption', 'Edit encryption', key, async () => {
+  await change(ui, 'Default encryption', 'Edit encryption', key.replace(/.*\//, ''), async () => {
     await ui.choose('Method', /^SSE-KMS/);
     await ui.choose('KMS key', 'alias/photos');
     await page.getByLabel('Block customer-provided keys').check();
