@@ -47,8 +47,9 @@ run_until trace --min-duration 'slow_upload; grep PutObject out'
 
 # The backup goes to a second server.
 echo a-long-test-passphrase >passphrase
-export -f example run
-env -u AUREOLE_DATA aureole exec -- bash -ec "aws s3 mb s3://bucket; AUREOLE_DATA=$AUREOLE_DATA run backup s3://bucket"
+env -u AUREOLE_DATA aureole exec -- bash -ec "$(declare -f example run)
+	aws s3 mb s3://bucket
+	AUREOLE_DATA=$AUREOLE_DATA run backup s3://bucket"
 
 aws ec2 create-key-pair --key-name key --query KeyMaterial --output text >key.pem
 chmod 600 key.pem
