@@ -64,6 +64,7 @@ test('a security group is edited as rules, and only the difference is saved @lon
 
   await page.goBack();
   await expect(ui.row('web')).toContainText('SSH, TCP 8000-8080');
+  await expect(ui.row('default')).toContainText('All traffic (security groups only)');
   await page.getByRole('searchbox', { name: 'Filter Security groups' }).fill(`note=${markup}`);
   await expect(ui.row('sg-')).toHaveText([/balancers/]);
   await ui.open(`/ec2/security-groups/${ssh?.GroupId}`);

@@ -66,7 +66,9 @@ function summary(permissions: IpPermission[] = []) {
   const names = permissions.map((permission) => {
     const matched = traffic(permission.IpProtocol, permission.FromPort, permission.ToPort);
     const { type, ports } = toText(matched);
-    return type in examples ? `${type.replace('Custom ', '')} ${ports}` : type;
+    const name = type in examples ? `${type.replace('Custom ', '')} ${ports}` : type;
+    const { IpRanges, Ipv6Ranges, PrefixListIds } = permission;
+    return IpRanges?.length || Ipv6Ranges?.length || PrefixListIds?.length ? name : `${name} (security groups only)`;
   });
   return names.length > 4 ? `${names.slice(0, 3).join(', ')} and ${names.length - 3} more` : names.join(', ');
 }
