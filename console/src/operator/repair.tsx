@@ -35,6 +35,8 @@ const harmful = ['storeDamaged', 'unrepairable', 'unreadable', 'shardsDiffering'
 
 const labels: Record<string, string> = {
   blobsChecked: 'Blobs checked',
+  bodiesLost: 'Objects or parts lost',
+  bodiesUnreachable: 'Objects or parts unreachable',
   bytes: 'Replica size',
   copies: 'Replicas verified',
   corrupt: 'Corrupt replicas',
