@@ -172,7 +172,7 @@ test('a conversion shows its progress, and then the new redundancy @long', async
     while (busy) await check(); // the conversion yields, and so lasts long enough to be seen
   })();
   await ui.submit('Change erasure coding', 'The erasure code is changed');
-  await expect(panel).toContainText(/Moving or converting.*iB to go.*About \d+ \w+ left/);
+  await expect(panel).toContainText(/Moving or converting.*iB to go.*About( \d+ \w+)+ left/);
   await ui.inspect('operator-conversion');
   busy = false;
   await client;

@@ -168,6 +168,7 @@ test('versions are undeleted, made current, locked and deleted', { tag: '@long' 
 });
 
 test('no odd key reaches another object', { tag: '@long' }, async ({ ui, page, server }) => {
+  test.slow(); // 16 keys, each with a page load and three actions
   const [bucket, other] = [await TestBucket.create(server, 'odd'), await TestBucket.create(server, 'other')];
   const odd = [' a b ', '100%', '%2F', 'a+b', 'a#b?versionId=c&d', 'ü/日本😀', 'a//b', '/b', 'a/../b', './b', 'a/.'];
   odd.push('../other/b', 'a\\..\\b', 'a\r\nb', 'a\u0001b', "$&'(*)");
