@@ -25,7 +25,7 @@ test('a private subnet gets a NAT gateway, whose route becomes a blackhole and i
   await ui.fill('Name', 'x'.repeat(300));
   await ui.choose('Subnet', /front/);
   await ui.submit('Create NAT gateway');
-  await expect(ui.dialog).toContainText('The server has refused');
+  await expect(ui.dialog).toContainText('The server rejected the request');
   expect((await net.ec2.describeAddresses()).Addresses, 'the new address is released').toEqual([]);
   await ui.fill('Name', markup);
   await ui.submit('Create NAT gateway', 'is requested');
