@@ -319,12 +319,13 @@ test('an interface gets addresses and reserved prefixes, and is attached and det
     Ipv6Addresses: [{}],
     Ipv6Prefixes: [{}],
   });
-  await expect(ui.row('IPv')).toHaveCount(6);
+  const addresses = ui.row('IPv').filter({ has: page.getByRole('cell') }); // without the header
+  await expect(addresses).toHaveCount(6);
   await ui.inspect('interface-addresses');
   await ui.select('all');
   await ui.row('Primary').getByRole('checkbox').uncheck();
   await ui.confirm('Unassign', 'Unassigned:');
-  await expect(ui.row('IPv')).toHaveCount(1);
+  await expect(addresses).toHaveCount(1);
   await ui.act('Edit settings');
   await ui.dialog.getByRole('checkbox').uncheck();
   await ui.submit('Save', 'are saved');
