@@ -102,11 +102,12 @@ test('a lifecycle rule is edited, and all that the form does not touch stays @lo
 
 test('the properties of a bucket are set and removed @long', async ({ ui, page, server }) => {
   const [s3, key] = [await withBuckets(server, 'logs'), await createKey(server)];
+  const keyId = key.replace(/.*\//, '');
   await ui.open(`/s3/buckets/${Bucket}`);
   await page.getByRole('tab', { name: 'Properties' }).click();
   await change(ui, 'Versioning', 'Edit versioning', 'Suspended', () => ui.choose('Status', /^Suspended/));
   await change(ui, 'Versioning', 'Edit versioning', 'Enabled', () => ui.choose('Status', 'Enabled'));
-  await change(ui, 'Default encryption', 'Edit encryption', key.replace(/.*\//, ''), async () => {
+  await change(ui, 'Default encryption', 'Edit encryption', keyId, async () => {
     await ui.choose('Method', /^SSE-KMS/);
     await ui.choose('KMS key', 'alias/photos');
     await page.getByLabel('Block customer-provided keys').check();
@@ -159,7 +160,7 @@ test('the properties of a bucket are set and removed @long', async ({ ui, page, 
   await change(ui, 'Server access logging', 'Remove logging', 'not logged');
   await change(ui, 'Tags', 'Edit tags', 'There are none', () => ui.act('Remove', ui.dialog));
   await change(ui, 'Object Lock', 'Edit object lock', 'None', () => ui.choose('Default retention', 'None'));
-  await page.getByRole('link', { name: key }).click();
+  await page.getByRole('link', { name: keyId }).click();
   await expect(ui.region('Details')).toContainText('alias/photos');
   await page.goBack();
   await change(ui, 'Default encryption', 'Remove encryption', 'only if their writer asks');
