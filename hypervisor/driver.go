@@ -120,7 +120,8 @@ type Driver interface {
 	DiskRequests(ctx context.Context, name string) (int64, error)
 	// FreezeDisks takes an atomic external snapshot of the given disks of a VM that is on, redirecting writes to new
 	// overlays (layers). Each disk's Path is the new, empty overlay, and Layers[0] is the file written so far, which is
-	// then frozen (read-only). Disks that already write to their Path are skipped.
+	// then frozen (read-only). Disks that already write to their Path are skipped. An RBD image gets the snapshot
+	// RBD.Snapshot instead, which a repeated call may replace.
 	FreezeDisks(ctx context.Context, name string, disks []Disk) error
 	// FreezeQuiesced is like FreezeDisks, and has the guest agent freeze the file systems during the snapshot. It waits
 	// for the agent for at most 30 seconds. Without an agent it does nothing and returns ErrUnsupported. After any

@@ -98,15 +98,17 @@ const (
 	QCOW2 Format = "qcow2"
 )
 
-// Disk is a virtio block device. Its content is in a file or on an NBD server.
+// Disk is a virtio block device. Its content is in a file, on an NBD server or in Ceph.
 type Disk struct {
 	// Serial identifies the disk in the VM and to the guest (/dev/disk/by-id/virtio-SERIAL). It has 1 to 20
 	// characters of [A-Za-z0-9_-].
 	Serial string
-	// Path is the absolute path of the file, unless NBD is set.
+	// Path is the absolute path of the file, unless NBD or RBD is set.
 	Path string
 	// NBD is the export that the disk uses instead of a file.
 	NBD *NBD
+	// RBD is the Ceph image that the disk uses instead of a file. It is raw, and Key encrypts it.
+	RBD *RBD
 	// Format is the format of the content. An NBD export is raw.
 	Format Format
 	// Layers are the frozen (read-only) QCOW2 overlays of this disk between Path and Backing, from the top down.
@@ -284,6 +286,9 @@ func (b *Boot) validate() error {
 func (d *Disk) Validate() error {
 	if !validSerial.MatchString(d.Serial) {
 		return fmt.Errorf("serial %q: 1 to %d letters, digits, dashes or underscores", d.Serial, MaxSerial)
+	}
+	if d.RBD != nil {
+		return d.validateRBD()
 	}
 	// As an exception, a shareable raw disk may have a key.
 	if d.Format != QCOW2 && (d.Key != "" && !d.Shareable || len(d.Layers) > 0) {

@@ -108,3 +108,13 @@ func dropPrivileges(groups []int) error {
 	}
 	return nil
 }
+
+// Unconfined returns the attributes for a program that cannot be confined, because it needs the network. The child
+// process is killed when the thread that started it ends. With asNobody, a child of root runs as the user nobody.
+func Unconfined(asNobody bool) *syscall.SysProcAttr {
+	a := &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if asNobody && os.Geteuid() == 0 {
+		a.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
+	}
+	return a
+}

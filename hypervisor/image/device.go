@@ -19,9 +19,10 @@ import (
 // Device is its client (https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md). It is not safe for
 // concurrent use.
 type Device struct {
-	conn net.Conn
-	size int64
-	done chan error // receives the result of qemu-nbd
+	conn  net.Conn
+	size  int64
+	done  chan error // receives the result of qemu-nbd
+	abort func()     // kills qemu-nbd after rbdTimeout; nil for files
 }
 
 // NBD protocol constants.
@@ -54,18 +55,14 @@ func Open(ctx context.Context, d *hypervisor.Disk) (*Device, error) {
 	if dev.conn, err = net.Dial("unix", listener.Addr().String()); err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
-	t := newTool(d.Key)
-	t.command.Listener = listener
-	args := []string{"--cache=writeback"}
-	if d.ReadOnly {
-		args = append(args, "--read-only", t.readOnlyDisk(d))
-	} else {
-		args = append(args, t.disk(d, d.Path))
-	}
 	ctx, stop := context.WithCancel(ctx)
+	serve := serveFiles
+	if d.RBD != nil {
+		serve, dev.abort = serveRBD, stop
+	}
 	go func() {
 		defer stop()
-		dev.done <- t.run(ctx, "qemu-nbd", args...)
+		dev.done <- serve(ctx, d, listener)
 	}()
 	if err := dev.handshake(); err != nil {
 		defer time.AfterFunc(time.Second, stop).Stop() // qemu-nbd has this long to report the reason
@@ -74,7 +71,31 @@ func Open(ctx context.Context, d *hypervisor.Disk) (*Device, error) {
 	return dev, nil
 }
 
+func serveFiles(ctx context.Context, d *hypervisor.Disk, listener *net.UnixListener) error {
+	t := newTool(d.Key)
+	t.command.Listener = listener
+	args := []string{"--cache=writeback"}
+	if d.ReadOnly {
+		args = append(args, "--read-only", t.readOnlyDisk(d))
+	} else {
+		args = append(args, t.disk(d, d.Path))
+	}
+	return t.run(ctx, "qemu-nbd", args...)
+}
+
+// limit starts the timeout of a step, and returns the function that stops it.
+func (d *Device) limit() (stop func() bool) {
+	if d.abort == nil {
+		return func() bool { return true }
+	}
+	return time.AfterFunc(rbdTimeout, d.abort).Stop
+}
+
+// Size returns the size of the disk in bytes.
+func (d *Device) Size() int64 { return d.size }
+
 func (d *Device) handshake() error {
+	defer d.limit()()
 	be := binary.BigEndian
 	var greeting [18]byte
 	if _, err := io.ReadFull(d.conn, greeting[:]); err != nil {
@@ -94,6 +115,7 @@ func (d *Device) handshake() error {
 
 // request sends a command and reads its reply. p holds the data to write, or receives the data read.
 func (d *Device) request(command uint16, p []byte, offset int64) error {
+	defer d.limit()()
 	be := binary.BigEndian
 	var head [28]byte
 	be.PutUint32(head[0:], nbdRequestMagic)
@@ -151,5 +173,6 @@ func (d *Device) Sync() error { return d.request(nbdFlush, nil, 0) }
 
 // Close syncs what was written and waits until the files are closed.
 func (d *Device) Close() error {
+	defer d.limit()()
 	return errors.Join(d.Sync(), d.request(nbdDisconnect, nil, 0), d.conn.Close(), <-d.done)
 }

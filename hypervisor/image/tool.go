@@ -16,7 +16,7 @@ import (
 // toolMemory is the memory limit of QEMU's tools, because a malicious image can make them allocate any amount.
 const toolMemory = 2 << 30
 
-// tool is one confined run of qemu-img or qemu-nbd; this package starts programs in no other way. The tool can open a
+// tool is one confined run of qemu-img or qemu-nbd; only serveRBD starts a program in another way. The tool can open a
 // file only by a name that the methods of its command have returned.
 type tool struct {
 	command confine.Command

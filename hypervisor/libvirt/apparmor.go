@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	lv "github.com/digitalocean/go-libvirt"
 	lx "libvirt.org/go/libvirtxml"
@@ -99,20 +100,26 @@ func (d *Driver) unfreeze(dom lv.Domain, layers ...string) error {
 // lock. At the end of a merge the daemon denies writes to all of the VM's backing files again, which would fail the
 // other merge.
 func (d *Driver) lockMerge(ctx context.Context, name string) (end func(), err error) {
-	// Without AppArmor no lock is needed, and the loop is skipped.
-	for d.host.appArmor {
+	if !d.host.appArmor {
+		return func() {}, nil
+	}
+	return lockVM(ctx, &d.merging, name)
+}
+
+// lockVM acquires a VM's lock in a map of locks.
+func lockVM(ctx context.Context, locks *sync.Map, name string) (unlock func(), err error) {
+	for {
 		mine := make(chan struct{})
-		other, taken := d.merging.LoadOrStore(name, mine)
+		other, taken := locks.LoadOrStore(name, mine)
 		if !taken {
-			return func() { d.merging.Delete(name); close(mine) }, nil
+			return func() { locks.Delete(name); close(mine) }, nil
 		}
 		select {
 		case <-other.(chan struct{}):
 		case <-ctx.Done():
-			return nil, fmt.Errorf("merge layer of %s: %w", name, ctx.Err())
+			return nil, fmt.Errorf("wait for another call on %s: %w", name, ctx.Err())
 		}
 	}
-	return func() {}, nil
 }
 
 // closeLayers reopens read-only any frozen layer of a disk that is still writable after a merge, which makes the

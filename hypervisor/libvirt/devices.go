@@ -265,6 +265,9 @@ func (d *Driver) ResizeDisk(ctx context.Context, name, serial string, size int64
 			if err := abortJob(l, dom, target); err != nil {
 				return err
 			}
+			if x := findDisk(v.now, serial); x != nil && strings.HasPrefix(pathOf(x.Source), "rbd:") {
+				return resizeRBD(l, dom, target, uint64(size))
+			}
 			return l.DomainBlockResize(dom, target, uint64(size), lv.DomainBlockResizeBytes)
 		})
 }

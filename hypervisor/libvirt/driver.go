@@ -92,6 +92,7 @@ type Driver struct {
 	hub  *hub
 
 	merging sync.Map // name of a VM -> channel that is closed at the end of its merge
+	pausing sync.Map // the same for a call that pauses or resumes the VM
 
 	mu struct {
 		sync.Mutex

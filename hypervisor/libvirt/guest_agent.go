@@ -44,8 +44,8 @@ func checkAgent(x *lx.Domain) error {
 	return fmt.Errorf("%w: the VM has no channel for a guest agent", hypervisor.ErrUnsupported)
 }
 
-// FreezeQuiesced is FreezeDisks with frozen file systems; see hypervisor.Driver. It is one call of the daemon, which
-// thaws the guest even if this process has died meanwhile.
+// FreezeQuiesced is FreezeDisks with frozen file systems; see hypervisor.Driver. For files it is one call of the
+// daemon, which thaws the guest even if this process has died meanwhile.
 func (d *Driver) FreezeQuiesced(ctx context.Context, name string, disks []hypervisor.Disk) error {
 	err := d.withDomain(ctx, "quiesce", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		x, err := liveXML(l, dom)

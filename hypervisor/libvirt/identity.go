@@ -165,7 +165,7 @@ func (d *Driver) revokeAccess(path string, uid uint32) {
 // revokeShareable revokes the VM user's access to those of the given disks that are shareable.
 func (d *Driver) revokeShareable(x *lx.Domain, disks ...lx.DomainDisk) {
 	for _, disk := range disks {
-		if disk.Shareable != nil {
+		if disk.Shareable != nil && disk.Source != nil && disk.Source.File != nil {
 			d.revokeAccess(pathOf(disk.Source), d.userOf(x))
 		}
 	}

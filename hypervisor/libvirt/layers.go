@@ -2,6 +2,7 @@ package libvirt
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -67,12 +68,15 @@ func filesOf(x *lx.DomainDisk) (files []string) {
 	return files
 }
 
-// pathOf returns the file of a source, even if it is opened through an NBD server, or an empty string.
+// pathOf returns the file of a source, even if it is opened through an NBD server, or an empty string. An RBD
+// image counts as a file.
 func pathOf(s *lx.DomainDiskSource) string {
 	switch {
 	case s == nil:
 	case s.File != nil:
 		return s.File.File
+	case s.Network != nil && s.Network.Protocol == "rbd":
+		return "rbd:" + s.Network.Name
 	case s.Network != nil && strings.HasPrefix(s.Network.Name, "/"):
 		return s.Network.Name
 	}
@@ -87,6 +91,9 @@ func (d *Driver) FreezeDisks(ctx context.Context, name string, disks []hyperviso
 func (d *Driver) freezeDisks(
 	ctx context.Context, name string, disks []hypervisor.Disk, quiesce lv.DomainSnapshotCreateFlags,
 ) error {
+	if slices.ContainsFunc(disks, isRBD) {
+		return d.freezeWithRBD(ctx, name, disks, quiesce != 0)
+	}
 	return d.withDomain(ctx, "freeze disks of", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		v, err := readViews(l, dom)
 		if err != nil {
@@ -262,14 +269,25 @@ func layerXML(d *hypervisor.Disk, path string) *lx.DomainDiskSource {
 
 func keyUUID(serial string) string { return hypervisor.UUIDFor("", "key of "+serial) }
 
-// defineKey hands the key of an encrypted disk to the daemon, which keeps it in memory and shows it to no client.
+// defineKey hands the keys of a disk to the daemon, which keeps them in memory and shows them to no client.
 func defineKey(l *lv.Libvirt, d *hypervisor.Disk) error {
+	if d.RBD != nil {
+		key, err := base64.StdEncoding.DecodeString(string(d.RBD.Key))
+		if err != nil {
+			return fmt.Errorf("%w: the Ceph key is not in base64", hypervisor.ErrInvalid)
+		}
+		if err := defineSecret(l, cephKeyUUID(d.Serial), d.Serial, key); err != nil {
+			return err
+		}
+	}
 	if d.Key == "" {
 		return nil
 	}
-	text, err := (&lx.Secret{
-		Ephemeral: "yes", Private: "yes", UUID: keyUUID(d.Serial), Description: d.Serial,
-	}).Marshal()
+	return defineSecret(l, keyUUID(d.Serial), d.Serial, []byte(d.Key))
+}
+
+func defineSecret(l *lv.Libvirt, uuid, serial string, value []byte) error {
+	text, err := (&lx.Secret{Ephemeral: "yes", Private: "yes", UUID: uuid, Description: serial}).Marshal()
 	if err != nil {
 		return err
 	}
@@ -277,23 +295,27 @@ func defineKey(l *lv.Libvirt, d *hypervisor.Disk) error {
 	if err != nil {
 		return err
 	}
-	return l.SecretSetValue(secret, []byte(d.Key), 0)
+	return l.SecretSetValue(secret, value, 0)
 }
 
-// ForgetKey removes the key of a disk from the daemon; see hypervisor.Driver.
+// ForgetKey removes the keys of a disk from the daemon; see hypervisor.Driver.
 func (d *Driver) ForgetKey(ctx context.Context, serial string) error {
 	return d.call(ctx, "forget key of", serial, func(l *lv.Libvirt) error {
-		var id lv.UUID
-		if _, err := hex.Decode(id[:], []byte(strings.ReplaceAll(keyUUID(serial), "-", ""))); err != nil {
-			return err
-		}
-		secret, err := l.SecretLookupByUUID(id)
-		if err == nil {
-			err = l.SecretUndefine(secret)
-		}
-		if isCode(err, lv.ErrNoSecret) {
-			return nil
-		}
-		return err
+		return errors.Join(undefineSecret(l, keyUUID(serial)), undefineSecret(l, cephKeyUUID(serial)))
 	})
+}
+
+func undefineSecret(l *lv.Libvirt, uuid string) error {
+	var id lv.UUID
+	if _, err := hex.Decode(id[:], []byte(strings.ReplaceAll(uuid, "-", ""))); err != nil {
+		return err
+	}
+	secret, err := l.SecretLookupByUUID(id)
+	if err == nil {
+		err = l.SecretUndefine(secret)
+	}
+	if isCode(err, lv.ErrNoSecret) {
+		return nil
+	}
+	return err
 }

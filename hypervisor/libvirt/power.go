@@ -90,6 +90,11 @@ func (d *Driver) Pause(ctx context.Context, name string) error {
 func (d *Driver) switchTo(
 	ctx context.Context, op, name string, want hypervisor.State, fn func(*lv.Libvirt, lv.Domain) error,
 ) error {
+	unlock, err := lockVM(ctx, &d.pausing, name)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	return d.withDomain(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
 		m, err := readVM(l, dom)
 		if err == nil && m.Reason == hypervisor.ReasonSuspendedToRAM { // libvirt can neither resume nor pause such a VM

@@ -243,6 +243,11 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 		x.Driver.Cache, x.Driver.ErrorPolicy, x.Driver.RErrorPolicy = "none", "stop", "stop"
 		return x
 	}
+	if d.RBD != nil {
+		// Without librbd's cache, a write is durable when it completes.
+		x.Source, x.Driver.Cache, x.Driver.ErrorPolicy, x.Driver.RErrorPolicy = rbdXML(d), "none", "stop", "stop"
+		return x
+	}
 	x.Source = layerXML(d, d.Path)
 	if d.Base || d.Shareable {
 		x.Source.File.SecLabel = noRelabel()
@@ -334,6 +339,9 @@ func sameSource(x *lx.DomainDisk, d *hypervisor.Disk) bool {
 		}
 		h := w.Hosts[0]
 		return h.Socket == n.Socket && (n.Socket != "" || h.Name == n.Host && h.Port == strconv.Itoa(n.Port))
+	}
+	if d.RBD != nil {
+		return pathOf(x.Source) == d.RBD.Source()
 	}
 	return pathOf(x.Source) == d.Path
 }

@@ -25,6 +25,10 @@ type Volume struct {
 	MultiAttach    bool     `msg:"ma,omitempty"` // it is one raw file, which several VMs can write
 	OtherInstances []string `msg:"ot,omitempty"` // the further instances that it is attached to
 
+	// Pool names the CephPool that has the volume's data. Host then has no files, but is the only host that may write.
+	Pool      string `msg:"pl,omitempty"`
+	Takeovers uint32 `msg:"tk,omitempty"` // counts the calls of TakeOver
+
 	// The embedded structs are flattened into the volume's MessagePack map.
 	Mirror `msg:",flatten"`
 	Origin `msg:",flatten"`

@@ -310,7 +310,7 @@ func cutPrefix(row []byte, parts ...string) (rest string, found bool) {
 
 // Declaration declares the rows of this package. Encrypted fields are declared by the packages that encrypt them.
 func Declaration() table.Declaration {
-	return table.Join(table.Quotas(reservations.Quota), meters(), table.Declaration{
+	return table.Join(table.Quotas(reservations.Quota), meters(), cephDeclaration(), table.Declaration{
 		Prefixes: []string{Prefix}, Families: families(), Hosts: shares(), Authority: authority(),
 		Tagged: []table.Tagged{{Service: "rbin", Each: eachTaggedRule}},
 	})

@@ -51,7 +51,7 @@ func (d *Volume) Usable() bool { return !d.Deleting && d.Error == "" && !d.Creat
 
 // WrittenInFull reports whether the volume takes all of its size on its host from the start. An encrypted raw file
 // cannot have holes, because they would decrypt to noise.
-func (d *Volume) WrittenInFull() bool { return d.MultiAttach && d.Key.Encrypted() }
+func (d *Volume) WrittenInFull() bool { return d.MultiAttach && d.Key.Encrypted() && d.Pool == "" }
 
 // Modifying reports whether the host has yet to put a modification in effect.
 func (d *Volume) Modifying() bool { return d.Modification.Number > 0 && d.Modification.Ended == 0 }
@@ -117,6 +117,7 @@ func (tx *Tx) PutVolume(d *Volume, rev kv.Index) {
 	// rev is 0 for a new volume.
 	if rev != 0 {
 		tx.updatePreviousHosts(d, d.Host, d.MirrorHost)
+		tx.scheduleCephWork(d, false)
 	}
 	switch {
 	case d.HasWork():
@@ -132,6 +133,7 @@ func (tx *Tx) RemoveVolume(d *Volume, rev kv.Index) {
 	tx.Batch.Delete(VolumeRow(d.Account, d.ID))
 	tx.Batch.Delete(VolumeWorkRow(d.Host, d.ID))
 	tx.updatePreviousHosts(d)
+	tx.scheduleCephWork(d, true)
 	tags.Delete(tx.Batch, d.Account, d.ID)
 	tx.AddToCounter(string(VolumeCountRow(d.Account)), -1, 0)
 	if d.From.Snapshot != "" {
