@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/host/agent"
 	"github.com/aureole-cloud/aureole/core/host/supervisor"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
@@ -73,6 +74,16 @@ func (h HostCalls) Address() string {
 // Unreachable reports whether a host is another node that does not respond.
 func (h HostCalls) Unreachable(hostID string) bool {
 	return !h.isLocal(hostID) && !h.Node.Peer().Up(hostID)
+}
+
+// Expendable reports whether the metadata store keeps a majority without a host.
+func (h HostCalls) Expendable(hostID string) bool {
+	p := h.Node.Peer()
+	if p == nil || h.alone() {
+		return false
+	}
+	voters := p.Roster().Voters(kv.Control)
+	return len(voters) >= 3 || !slices.Contains(voters, hostID)
 }
 
 // WhyNoHost returns why no instances can be launched through this node, or "" if this node or another runs instances.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // MirrorChoice describes which copy of a mirrored volume to keep.
@@ -58,4 +59,88 @@ func mirrorProblem(d *records.Volume, hosts map[string]*records.Host) string {
 	// The failover has swapped the roles: primary is now the former mirror.
 	return fmt.Sprintf("%s has failed over to its mirror on %s: check the disk of %s, and stop and start a paused instance",
 		d.ID, primary, mirror)
+}
+
+func (h *handler) volumeTypes(r *http.Request) (any, error) {
+	all, err := h.Compute.VolumeTypes(r.Context())
+	all.Backends[records.OtherTypes] = all.Backend(records.OtherTypes)
+	return all.Backends, err
+}
+
+// VolumeTypes returns the backends of the mapped volume types, and that of all others under "default".
+func (c *Client) VolumeTypes(ctx context.Context) (all map[string]string, err error) {
+	return all, c.call(ctx, http.MethodGet, "volume-types", nil, &all)
+}
+
+func (h *handler) mapVolumeType(r *http.Request) (any, error) {
+	var backend string
+	if err := readJSON(r, &backend); err != nil {
+		return nil, err
+	}
+	if err := h.Compute.MapVolumeType(r.Context(), r.PathValue("name"), backend); err != nil {
+		return nil, err
+	}
+	return h.volumeTypes(r)
+}
+
+// MapVolumeType chooses the backend for new volumes of a type, and returns the whole mapping.
+func (c *Client) MapVolumeType(ctx context.Context, volumeType, backend string) (all map[string]string, err error) {
+	return all, c.call(ctx, http.MethodPut, "volume-types/"+url.PathEscape(volumeType), backend, &all)
+}
+
+// volumesPerPage is the maximum length of UnprotectedVolumes.Volumes.
+const volumesPerPage = 1000
+
+// UnprotectedVolumes is a page of the volumes that have only one good copy.
+type UnprotectedVolumes struct {
+	Volumes []UnprotectedVolume `json:"volumes"`
+	Next    string              `json:"next,omitempty"` // the parameter after for the next page
+}
+
+// UnprotectedVolume is a volume that would be lost with its host.
+type UnprotectedVolume struct {
+	ID         string `json:"id"`
+	Account    string `json:"account"`
+	Type       string `json:"type"`
+	SizeGiB    int    `json:"sizeGiB"`
+	Instance   string `json:"instance,omitempty"`
+	Host       string `json:"host"`
+	Redundancy string `json:"redundancy"` // single-copy or degraded
+}
+
+func (h *handler) unprotectedVolumes(r *http.Request) (any, error) {
+	if h.HasShare {
+		return nil, errNeedsStorageNode()
+	}
+	page := UnprotectedVolumes{Volumes: []UnprotectedVolume{}}
+	kinds := []records.Redundancy{records.SingleCopy, records.Degraded}
+	err := h.Records.View(r.Context(), func(v kv.View) error {
+		return h.Records.EachUnprotected(v, kinds, r.URL.Query().Get("after"), func(account, id string) (bool, error) {
+			d, _, err := records.GetVolume(v, account, id)
+			if err != nil || !d.Unprotected() {
+				return true, records.IgnoreNotFound(err)
+			}
+			page.Volumes = append(page.Volumes, UnprotectedVolume{
+				id, account, d.Type, d.SizeGiB, d.Instance, h.nodeName(d.Host), string(d.Redundancy()),
+			})
+			if len(page.Volumes) == volumesPerPage {
+				page.Next = account + id
+			}
+			return page.Next == "", nil
+		})
+	})
+	return page, err
+}
+
+// UnprotectedVolumes returns all volumes that have only one good copy.
+func (c *Client) UnprotectedVolumes(ctx context.Context) ([]UnprotectedVolume, error) {
+	all := []UnprotectedVolume{}
+	for after := ""; ; {
+		var page UnprotectedVolumes
+		err := c.call(ctx, http.MethodGet, "volumes/unprotected?after="+url.QueryEscape(after), nil, &page)
+		all, after = append(all, page.Volumes...), page.Next
+		if err != nil || after == "" {
+			return all, err
+		}
+	}
 }

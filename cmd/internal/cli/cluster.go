@@ -54,7 +54,7 @@ func (p *program) cluster() *cobra.Command {
 	join.Flags().Float64Var(&joining.Weight, "weight", 0,
 		"the new node's disk size in `GiB`; defaults to the largest existing device")
 	plan.AddCommand(join)
-	c.AddCommand(p.clusterInit())
+	c.AddCommand(p.clusterInit(), p.clusterMigrate())
 	c.AddCommand(p.clusterToken(), p.clusterStatus(), plan, remove, p.clusterRecover(),
 		drain, change("cordon", "Stop scheduling new instances on a host"),
 		change("promote", "Return a cordoned, drained or long-unreachable node to service"))

@@ -108,7 +108,7 @@ func (s *Server) openControlPlane(ctx context.Context) (err error) {
 	c := controlplane.Config{
 		Store: s.store, Network: s.ec2.networks, IAM: s.identity.iam, KMS: s.identity.kms, Types: typesOf(s.ec2.types),
 		Keys: keyPair, Objects: s.ec2.images, Upload: s.ec2.images, Inspector: diskimage.Inspector{},
-		Disabled: s.host.calls.WhyNoHost, Unresponsive: s.host.calls.Unreachable,
+		Disabled: s.host.calls.WhyNoHost, Unresponsive: s.host.calls.Unreachable, Expendable: s.host.calls.Expendable,
 		NoHypervisor: s.cfg.Hypervisor == "off" && !s.cfg.HypervisorGiven,
 		Console:      s.host.calls.Console, Screenshot: s.host.calls.Screenshot,
 		Visible: s.cfg.TerminatedFor, Logger: s.log.With("part", "compute"), Controllers: &s.controllers,

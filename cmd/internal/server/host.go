@@ -164,7 +164,7 @@ func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ superviso
 		Address: s.host.calls.Address, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
 		Controllers: &s.controllers, ShareWarm: s.cfg.ShareWarmImages, Roles: s.node.Secrets(),
 		FlowLogs: s.node.DeliverFlowLogs(s.ec2.flowLogs.Deliver), Recorder: s.cloudWatch.recorder,
-		Egress: s.cfg.Egress(),
+		Egress: s.cfg.Egress(), Domain: s.cfg.NodeZone,
 	}
 	if s.node.ComputeOnly() {
 		s.useHostAPI(&c)

@@ -64,7 +64,7 @@ func (s *Service) CreateVolume(ctx context.Context, who iam.Principal, in *Volum
 		if err := useFastRestore(tx, d); err != nil {
 			return err
 		}
-		if err := chooseMirrored(tx, d, in.Tags); err != nil {
+		if err := chooseBackend(tx, d, in.Tags); err != nil {
 			return err
 		}
 		tx.AddVolume(d, in.Tags)
@@ -168,7 +168,7 @@ func (s *Service) addDisks(
 		d.Overlay = d.From.Snapshot != "" && !d.From.Key.Encrypted() && img.HasSnapshot(r.Snapshot)
 		err = useFastRestore(tx, d)
 		if err == nil {
-			err = chooseMirrored(tx, d, tagged)
+			err = chooseBackend(tx, d, tagged)
 		}
 		if err == nil {
 			err = placement.PlaceNewMirror(tx, d)

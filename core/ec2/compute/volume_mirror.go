@@ -14,26 +14,6 @@ import (
 // there. Host changes only by PromoteMirror, and only while the mirror is InSync. A host that no longer has either role
 // gets a row that tells it to remove its files.
 
-// MirrorTag is the tag that says whether a volume is mirrored: true or false. Without it, Settings.Mirror decides.
-const MirrorTag = "aureole:mirror"
-
-// chooseMirrored decides whether a new volume is mirrored.
-func chooseMirrored(tx *records.Tx, d *records.Volume, tagged tags.Set) error {
-	switch value, ok := tagged.Get(MirrorTag); {
-	case !ok:
-		all, err := tx.Settings()
-		d.Mirrored = all.Mirror && !d.MultiAttach
-		return err
-	case value != "true" && value != "false":
-		return records.InvalidValuef("The tag %s must be true or false, not '%.64s'.", MirrorTag, value)
-	case value == "true" && d.MultiAttach:
-		return records.InvalidCombinationf("A Multi-Attach volume cannot be mirrored.")
-	default:
-		d.Mirrored = value == "true"
-	}
-	return nil
-}
-
 // ApplyMirrorTag enables mirroring for the volumes among resources if the tags request it. It rejects tags that
 // contradict a volume's actual state. If dry is set, it only validates.
 func (s *Service) ApplyMirrorTag(
@@ -50,7 +30,7 @@ func (s *Service) ApplyMirrorTag(
 		}
 		_, err = s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
 			was := d.Mirrored
-			switch err := chooseMirrored(tx, d, list[n:n+1]); {
+			switch err := chooseBackend(tx, d, list[n:n+1]); {
 			case err != nil, d.Mirrored == was:
 				return false, err
 			case was:

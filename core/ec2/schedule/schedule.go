@@ -16,6 +16,8 @@ type Host struct {
 	Zones        []string // Availability Zones that it serves
 	Architecture string
 	Hypervisor   string
+	Domain       string // its failure domain; may be empty
+	NoMirrors    bool
 	Up           bool
 	Unresponsive bool  // the host is up, but does not respond at the moment
 	Cordoned     bool  // the host accepts no further instances
@@ -32,6 +34,7 @@ type Host struct {
 type Disk struct {
 	SizeMiB, FreeMiB int64
 	Full             bool // the host can make no further volume
+	Failed           bool // the disk is dead, read-only or hung; Full is set too
 }
 
 // Holds reports whether the disk has space for mib MiB of volumes when they are fully written.
@@ -77,8 +80,8 @@ func (r *Refusal) Error() string {
 	return strings.Join(reasons, ", ")
 }
 
-// rejectionReason returns the most informative reason why a host cannot take an instance, or "" if it can.
-func (h *Host) rejectionReason(r *Request) string {
+// RejectionReason returns the most informative reason why a host cannot take an instance, or "" if it can.
+func (h *Host) RejectionReason(r *Request) string {
 	switch {
 	case r.Zone != "" && !slices.Contains(h.Zones, r.Zone):
 		return "another zone"
@@ -86,6 +89,8 @@ func (h *Host) rejectionReason(r *Request) string {
 		return "another architecture"
 	case !h.Up:
 		return "not up"
+	case h.Disk.Failed:
+		return "a failed disk"
 	case h.Cordoned || r.Leaving != "" && h.ID == r.Leaving:
 		return "cordoned or draining"
 	case r.Leaving != "" && h.Unresponsive:
@@ -106,7 +111,7 @@ func (h *Host) rejectionReason(r *Request) string {
 
 // IsPreferred reports whether the host fits r, and has none of the drawbacks for which Pick prefers other hosts.
 func (h *Host) IsPreferred(r *Request) bool {
-	return h.rejectionReason(r) == "" && !h.Unresponsive && h.Disk.Holds(r.DiskMiB)
+	return h.RejectionReason(r) == "" && !h.Unresponsive && h.Disk.Holds(r.DiskMiB)
 }
 
 // Pick returns the index of the best host for r, or a *Refusal. Among the hosts that fit, it prefers, in this order:
@@ -118,7 +123,7 @@ func Pick(hosts []Host, r Request) (int, error) {
 	var bestLeft float64
 	for i := range hosts {
 		h := &hosts[i]
-		if h.rejectionReason(&r) != "" {
+		if h.RejectionReason(&r) != "" {
 			continue
 		}
 		left := min(fraction(h.VCPUs-h.UsedVCPUs-r.VCPUs, h.VCPUs),
@@ -142,7 +147,7 @@ func Pick(hosts []Host, r Request) (int, error) {
 	}
 	refusal := &Refusal{Hosts: len(hosts), Because: map[string]int{}}
 	for i := range hosts {
-		refusal.Because[hosts[i].rejectionReason(&r)]++
+		refusal.Because[hosts[i].RejectionReason(&r)]++
 	}
 	return 0, refusal
 }
@@ -168,7 +173,7 @@ func fraction(left, all int64) float64 {
 // Count returns how many more instances like r fit on the hosts, and how many would fit if the hosts ran none.
 func Count(hosts []Host, r Request) (free, most int64) {
 	count := func(h *Host) int64 {
-		if h.rejectionReason(&r) != "" {
+		if h.RejectionReason(&r) != "" {
 			return 0
 		}
 		return min((h.VCPUs-h.UsedVCPUs)/r.VCPUs, (h.MemoryMiB-h.UsedMiB)/r.MemoryMiB)

@@ -62,6 +62,7 @@ type Config struct {
 
 	Host       string   // the host's id
 	Zones      []string // the availability zones of the host
+	Domain     string   // its failure domain; may be empty
 	Region     string
 	Dir        string // absolute path of the directory for disks, consoles and cached images
 	Store      kv.Store

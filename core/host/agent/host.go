@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/host/agent/volume"
 )
 
 // registerHost stores the capacity of the host. It reports whether the instances were last started in an earlier boot.
@@ -22,7 +24,8 @@ func registerHost(ctx context.Context, cfg *Config) (rebooted bool, err error) {
 	h := records.Host{
 		ID: cfg.Host, Zones: cfg.Zones, Architecture: architecture(have.Arch), Hypervisor: cfg.Kind,
 		State: records.HostUp, VCPUs: cfg.VCPUs, MemoryMiB: cfg.MemoryMiB, BootID: bootID(),
-		TunnelKey: cfg.TunnelKey,
+		TunnelKey: cfg.TunnelKey, Domain: cfg.Domain,
+		NoMirrors: !cfg.NoGuests && !volume.CanExport(hostfs.Dir(cfg.Dir)),
 	}
 	setAddresses(cfg, &h)
 	if h.VCPUs == 0 {

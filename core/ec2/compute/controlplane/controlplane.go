@@ -55,6 +55,7 @@ type Config struct {
 	Disabled     func() string
 	NoHypervisor bool
 	Unresponsive func(host string) bool
+	Expendable   func(host string) bool
 
 	// Chunks is set on a compute-only host; see [chunk.Store.UseRemote].
 	Chunks chunk.Remote
@@ -96,7 +97,7 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	s := &Services{VolumeKeys: volumekey.New(volumekey.Config{IAM: c.IAM, KMS: c.KMS})}
 	s.Records = records.NewStore(records.Config{
 		Store: c.Store, Network: c.Network, Quotas: c.Quotas, Disabled: c.Disabled, Unresponsive: c.Unresponsive,
-		NoHypervisor: c.NoHypervisor,
+		NoHypervisor: c.NoHypervisor, Expendable: c.Expendable,
 		Organization: c.IAM.Organization,
 	})
 	if err := s.Records.OpenIndex(ctx, log); err != nil {

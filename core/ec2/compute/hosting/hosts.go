@@ -82,7 +82,7 @@ func (s *Service) HostBooted(ctx context.Context, id, bootID string) error {
 func (s *Service) ReportDisk(ctx context.Context, id string, disk records.HostDisk) error {
 	return s.changeHost(ctx, id, func(h *records.Host) {
 		change := max(disk.FreeMiB-h.Disk.FreeMiB, h.Disk.FreeMiB-disk.FreeMiB)
-		if h.Disk.IsZero() || disk.Full != h.Disk.Full || change > h.Disk.FreeMiB/10 {
+		if h.Disk.IsZero() || disk.Full != h.Disk.Full || disk.Failed != h.Disk.Failed || change > h.Disk.FreeMiB/10 {
 			h.Disk = disk
 		}
 	})

@@ -1,11 +1,13 @@
 package hosting
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/placement"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -83,6 +85,67 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 	}))
 }
 
+// FindInstance returns an instance of any account that is assigned to a host.
+func (s *Service) FindInstance(ctx context.Context, id string) (i *records.Instance, err error) {
+	err = s.store.View(ctx, func(v kv.View) error {
+		return s.store.EachHost(v, func(h *records.Host) error {
+			var bound records.Assignment
+			_, err := records.Get(v, records.AssignmentRow(h.ID, id), &bound)
+			if err == nil {
+				i, _, err = records.GetInstance(v, bound.Account, id)
+			}
+			return records.IgnoreNotFound(err)
+		})
+	})
+	if err == nil && i == nil {
+		err = errs.New(errs.NotFound, "", "no host has the instance %q", errs.Clip(id))
+	}
+	return i, err
+}
+
+// Migrate begins to move an instance to a host, unless it is there or on its way. A running instance migrates live,
+// and keeps running on its host if that fails.
+func (s *Service) Migrate(ctx context.Context, account, id, to string) error {
+	return s.store.Update(ctx, "compute.Migrate", func(v kv.View, b *kv.Batch) error {
+		i, rev, err := records.GetInstance(v, account, id)
+		if err != nil || cmp.Or(i.MoveTo, i.Host) == to {
+			return err
+		}
+		before, tx := *i, s.store.Begin(v, b, account)
+		why, err := whyNotNow(tx, i)
+		if why == "" && err == nil {
+			why, err = placement.BeginMoveTo(tx, i, to)
+		}
+		if err != nil {
+			return err
+		} else if why != "" {
+			return errs.New(errs.Conflict, "", "%s cannot migrate: %s", id, why)
+		}
+		i.MoveError = ""
+		if err := tx.PutInstance(&before, rev, i); err != nil {
+			return err
+		}
+		return tx.Finish()
+	})
+}
+
+// whyNotNow returns why the state of an instance or of its host rules out a migration, or "".
+func whyNotNow(tx *records.Tx, i *records.Instance) (string, error) {
+	switch from, err := tx.Host(i.Host); {
+	case from == nil || !from.Up || from.Unresponsive:
+		return "its host is not up", err
+	case i.MoveTo != "":
+		return "it is migrating to another host; wait until that has ended", nil
+	case i.State != records.Running && i.State != records.Stopped:
+		return "it is " + i.State.String() + "; it must be running or stopped", nil
+	case i.Imaging != "":
+		return "an image of it is being created; try again later", nil
+	case i.DevicesChanging():
+		return "a volume or a network interface is being attached or detached; try again later", nil
+	}
+	return "", nil
+}
+
 // FinishMove assigns an instance to its destination host. It does nothing if the move was cancelled since the instance
 // was seen, and cancels it if the instance has other volumes by now.
 func (s *Service) FinishMove(ctx context.Context, observed *records.Instance) error {
@@ -99,8 +162,8 @@ func (s *Service) FinishMove(ctx context.Context, observed *records.Instance) er
 	})
 }
 
-// FailMove records that an instance cannot move in its current state. A running instance is stopped, moved and started,
-// and keeps its addresses. Any other instance stays where it is until its host is drained again.
+// FailMove records that an instance cannot move in its current state. A drain stops, moves and starts a running
+// instance, which keeps its addresses. Any other instance stays where it is until its host is drained again.
 func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why string) error {
 	if err := s.store.Network().CatchUp(ctx); err != nil {
 		return err
@@ -118,7 +181,7 @@ func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why 
 		if to == nil || !to.Up || to.Unresponsive { // the destination is at fault, so do not stop the guest
 			return true, placement.CancelMove(tx, i)
 		}
-		if i.State != records.Running || !from.Draining {
+		if i.State != records.Running || !from.Draining || i.MoveByHand {
 			i.FailedDrain = from.DrainedAt
 			return true, placement.CancelMove(tx, i)
 		}

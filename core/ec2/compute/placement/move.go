@@ -93,6 +93,11 @@ func MoveVolumes(tx *records.Tx, i *records.Instance, from, to string, lost bool
 
 // BeginMove chooses another host for an instance, or says why it has to stay.
 func BeginMove(tx *records.Tx, i *records.Instance) (why string, err error) {
+	return BeginMoveTo(tx, i, "")
+}
+
+// BeginMoveTo is like BeginMove, but considers only the given host, unless that is empty.
+func BeginMoveTo(tx *records.Tx, i *records.Instance, to string) (why string, err error) {
 	if why, err := whyImmovable(tx, i); why != "" || err != nil {
 		return why, err
 	}
@@ -115,17 +120,35 @@ func BeginMove(tx *records.Tx, i *records.Instance) (why string, err error) {
 	for _, d := range i.Disks {
 		r.DiskMiB += int64(d.SizeGiB) << 10
 	}
+	h, why, err := destination(tx, r, to)
+	if h == nil {
+		return why, err
+	}
+	h.Take(r)
+	i.MoveTo, i.MoveByHand = h.ID, to != ""
+	i.MoveNumber++
+	return "", nil
+}
+
+// destination returns the host to, or the best host if to is empty. If that does not fit, it returns the reason.
+func destination(tx *records.Tx, r schedule.Request, to string) (h *schedule.Host, why string, err error) {
+	if to != "" {
+		if h, err = tx.Host(to); h == nil {
+			return nil, "the target has never run as a host", err
+		}
+		if why := h.RejectionReason(&r); why != "" {
+			return nil, "the target does not fit: " + why, nil
+		}
+		return h, "", nil
+	}
 	if err := loadCandidates(tx, &r); err != nil {
-		return "", err
+		return nil, "", err
 	}
 	n, err := schedule.Pick(tx.Hosts, r)
 	if err != nil {
-		return "no other host fits: " + err.Error(), nil
+		return nil, "no other host fits: " + err.Error(), nil
 	}
-	tx.Hosts[n].Take(r)
-	i.MoveTo = tx.Hosts[n].ID
-	i.MoveNumber++
-	return "", nil
+	return &tx.Hosts[n], "", nil
 }
 
 // CancelMove leaves an instance on its host. A pending one is stopped if it cannot start there.

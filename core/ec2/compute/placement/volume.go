@@ -36,22 +36,55 @@ func ReadHosts(v kv.View, ids ...string) (HostsByID, error) {
 func (all HostsByID) canMirror(host string, d *records.Volume) bool {
 	h, first := all[host], all[d.Host]
 	return host != d.Host && h.State == records.HostUp && !h.Draining && !h.Removed &&
-		slices.Contains(h.Zones, d.Zone) && (!h.Disk.Full || host == d.MirrorHost) &&
+		slices.Contains(h.Zones, d.Zone) && (!h.Disk.Full || host == d.MirrorHost) && !h.Disk.Failed &&
+		!(h.NoMirrors && d.Mirrored) &&
 		h.Hypervisor == first.Hypervisor && h.Architecture == first.Architecture
 }
 
-// pick chooses a host for a volume's mirror: the first eligible preferred host, else any eligible host, else "". The
-// fallback is hashed from the instance ID, so all volumes of an instance get the same host.
-func (all HostsByID) pick(tx *records.Tx, d *records.Volume, preferred ...string) (best string, err error) {
+// sameDomain reports whether two hosts with these failure domains may fail together.
+func sameDomain(a, b string) bool { return a != "" && a == b }
+
+// CanFailOver reports whether a mirror of a volume could take over: its zone has a second host, and the metadata store
+// survives the loss of either. A host that is down or draining counts. Otherwise the volumes that are created during
+// maintenance would never get a mirror.
+func CanFailOver(tx *records.Tx, d *records.Volume) (found bool, err error) {
+	first, err := tx.Host(d.Host)
+	if first == nil || first.NoMirrors || !tx.Expendable(d.Host) {
+		return false, err
+	}
+	_, err = tx.FindPair(d.ID, func(h *records.Host) (bool, error) {
+		found = found || h.ID != d.Host && !h.Removed && !h.NoMirrors && slices.Contains(h.Zones, d.Zone) &&
+			h.Hypervisor == first.Hypervisor && h.Architecture == first.Architecture && tx.Expendable(h.ID)
+		return found, nil
+	})
+	return found && err == nil, err
+}
+
+// pick chooses a host for a volume's mirror, or returns "". It uses the failure domain of the volume's host only if no
+// host outside of that domain is eligible.
+func (all HostsByID) pick(tx *records.Tx, d *records.Volume, preferred ...string) (string, error) {
+	domain := all[d.Host].Domain
+	if best, err := all.pickOutside(tx, d, domain, preferred); best != "" || domain == "" || err != nil {
+		return best, err
+	}
+	return all.pickOutside(tx, d, "", preferred)
+}
+
+// pickOutside avoids a failure domain. It returns the first eligible preferred host, else any eligible host, else "".
+// The fallback is hashed from the instance ID, so all volumes of an instance get the same host.
+func (all HostsByID) pickOutside(
+	tx *records.Tx, d *records.Volume, domain string, preferred []string,
+) (best string, err error) {
+	eligible := func(host string) bool { return all.canMirror(host, d) && !sameDomain(all[host].Domain, domain) }
 	for _, host := range preferred {
-		if all.canMirror(host, d) {
+		if eligible(host) {
 			return host, nil
 		}
 	}
 	seed, highest := cmp.Or(d.Instance, d.ID), ""
 	_, err = tx.FindPair(seed, func(h *records.Host) (bool, error) {
 		all[h.ID] = *h
-		if !all.canMirror(h.ID, d) {
+		if !eligible(h.ID) {
 			return false, nil
 		}
 		// Rendezvous hashing: the highest hash wins.
@@ -75,6 +108,9 @@ func PlaceNewMirror(tx *records.Tx, d *records.Volume) error {
 		h := &tx.Hosts[n]
 		if h == first || !h.Up || h.Unresponsive || h.Draining || h.Disk.Full || !slices.Contains(h.Zones, d.Zone) ||
 			h.Hypervisor != first.Hypervisor || h.Architecture != first.Architecture {
+			continue
+		}
+		if h.NoMirrors || sameDomain(h.Domain, first.Domain) {
 			continue
 		}
 		if rank := sha256.Sum256([]byte(d.Instance + h.ID)); string(rank[:]) > highest {
@@ -181,6 +217,9 @@ func VolumeHost(tx *records.Tx, zone string, sizeGiB int, inFull bool) (string, 
 		rank, holds := 1, h.Disk.Holds(int64(sizeGiB)<<10)
 		if h.Disk.Full || inFull && !holds {
 			problem = "has enough free disk space"
+			if h.Disk.Failed {
+				problem = "has a working disk with enough free space"
+			}
 			continue
 		}
 		if !h.Cordoned {

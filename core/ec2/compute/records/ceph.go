@@ -68,15 +68,18 @@ func (p *CephPool) CheckCapacity() error {
 type RBDImage struct{ Pool, Name string }
 
 // RBDImage returns the image that holds the data of a volume with a Pool.
-func (d *Volume) RBDImage() RBDImage { return RBDImage{d.Pool, d.ID} }
+func (d *Volume) RBDImage() RBDImage { return RBDImage{d.Pool, d.DataName()} }
 
 // RBDImages returns the images that the volume needs. Its hosts may open these, and any other image of the volume is
 // removed.
-func (d *Volume) RBDImages() []RBDImage {
-	if d.Pool == "" {
-		return nil
+func (d *Volume) RBDImages() (all []RBDImage) {
+	if d.Pool != "" {
+		all = append(all, d.RBDImage())
 	}
-	return []RBDImage{d.RBDImage()}
+	if d.Change.Attempt != 0 && PoolOfBackend(d.Change.To) != "" {
+		all = append(all, d.Switched().RBDImage())
+	}
+	return all
 }
 
 // TakeOver assigns a volume in a Ceph pool to another host, because its own host is lost. The new host gets no key

@@ -133,7 +133,7 @@ func (h *Host) candidate(usedVCPUs, usedMiB int64) schedule.Host {
 	return schedule.Host{
 		ID: h.ID, Zones: h.Zones, Architecture: h.Architecture, Up: h.State == HostUp && !h.Removed, VCPUs: h.VCPUs,
 		MemoryMiB: h.MemoryMiB, UsedVCPUs: usedVCPUs, UsedMiB: usedMiB, Hypervisor: h.Hypervisor, Cordoned: h.Cordoned,
-		Draining: h.Draining, Disk: schedule.Disk(h.Disk),
+		Draining: h.Draining, Disk: schedule.Disk(h.Disk), Domain: h.Domain, NoMirrors: h.NoMirrors,
 	}
 }
 

@@ -94,6 +94,7 @@ type Instance struct {
 	Fenced      bool      `msg:"fe,omitempty"` // its guest runs only while its host has a lease
 	MoveTo      string    `msg:"mt,omitempty"` // the host that it is moving to
 	MoveNumber  uint32    `msg:"mu,omitempty"` // distinguishes one move from the next
+	MoveByHand  bool      `msg:"mh,omitempty"` // the operator chose MoveTo, so a failure must not stop the guest
 	MoveError   string    `msg:"me,omitempty"` // why it could not move, for the operator
 	FailedDrain int64     `msg:"fd,omitempty"` // Host.DrainedAt of the last drain that failed to move it
 	Restart     bool      `msg:"rt,omitempty"` // it is stopping only to move
@@ -370,6 +371,10 @@ type Host struct {
 	// The public key with which it encrypts packets between hosts, in base64. Empty without encryption.
 	TunnelKey string `msg:"tk,omitempty"`
 
+	// For the placement of mirrors.
+	Domain    string `msg:"fd,omitempty"` // its failure domain, --node-zone; if empty, the host is a domain of its own
+	NoMirrors bool   `msg:"nm,omitempty"` // it cannot run mirrored volumes
+
 	// For the choice of relays; see network.Pool.
 	CanRelay bool     `msg:"rl,omitempty"`
 	NoIPv6   bool     `msg:"n6,omitempty"`
@@ -388,6 +393,7 @@ type HostDisk struct {
 	SizeMiB int64 `msg:"s"`
 	FreeMiB int64 `msg:"f"`           // free space that volumes may still take before their guests are paused
 	Full    bool  `msg:"x,omitempty"` // the host can make no further volume
+	Failed  bool  `msg:"e,omitempty"` // the disk is dead, read-only or hung; Full is set too
 }
 
 // IsZero reports whether the host has reported nothing, as a host without guests does.

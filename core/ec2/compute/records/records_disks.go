@@ -44,6 +44,31 @@ type Volume struct {
 	Modification Modification `msg:"mo"`
 
 	Layers `msg:",flatten"`
+
+	// Copy numbers the copy of the data that a change of backend has made. It is 0 for the volume's original data.
+	Copy   uint32        `msg:"cp,omitempty"`
+	Change BackendChange `msg:"bc,omitzero"`
+}
+
+// BackendChange is the state of a volume's move to another backend. core/host/agent/volume/backend_change.go explains
+// the protocol.
+type BackendChange struct {
+	To      string `msg:"t,omitempty"` // the backend that the volume has yet to reach
+	Percent int    `msg:"g,omitempty"`
+
+	// Attempt is the number of the copy that the volume may switch to, or 0.
+	Attempt uint32 `msg:"a,omitempty"`
+	// Spare indicates that the host may have files that the volume does not use: the target of an attempt, or the
+	// source after the switch.
+	Spare bool `msg:"s,omitempty"`
+}
+
+// IsZero reports whether the volume neither moves nor has spare data.
+func (c BackendChange) IsZero() bool { return c == BackendChange{} }
+
+// VolumeTypes is the operator's choice of backends.
+type VolumeTypes struct {
+	Backends map[string]string `msg:"b"` // keyed by volume type or OtherTypes
 }
 
 //msgp:ignore Mirror Origin Fill Layers
@@ -64,7 +89,8 @@ type Mirror struct {
 	FailedOver bool `msg:"fo,omitempty"`
 }
 
-// Origin is the content that a volume began with: Base, From, or zeros. It never changes.
+// Origin is the content that a volume began with: Base, From, or zeros. Only a change of backend
+// changes it, by making the volume independent of Base and From.
 type Origin struct {
 	Image        string  `msg:"im,omitempty"`
 	Snapshot     string  `msg:"sn,omitempty"`
@@ -112,6 +138,7 @@ type Modification struct {
 	Type       string `msg:"t,omitempty"`
 	IOPS       int    `msg:"io,omitempty"`
 	Throughput int    `msg:"th,omitempty"`
+	Error      string `msg:"er,omitempty"` // why the volume could not move to its new backend
 }
 
 // SealedKey is the data key of a volume or a snapshot, sealed by KMS. It is empty if there is no encryption.

@@ -52,6 +52,7 @@ const (
 	PoolPrefix        = "compute.P" // <account><host>: the account's launches prefer the host
 	ReservationPrefix = "compute.R" // <account><id>: CapacityReservation
 	StatePrefix       = "compute.S" // <state>: counter of the region's instances
+	VolumeTypesRow    = "compute.T" // VolumeTypes
 	UsePrefix         = "compute.U" // <host, image or snapshot>/<account>: the account may use it
 )
 
@@ -59,7 +60,8 @@ const (
 func families() []controlstore.Family {
 	// The unowned rows belong to hosts, or are small and come with an owned row or with stored bytes.
 	all := controlstore.Unowned(AssignmentPrefix, HostPrefix, BlockSumPrefix, LeasePrefix, TerminatedPrefix, CopyPrefix,
-		FreeChunksRow, UsedPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix, StatePrefix, HostDigestPrefix)
+		FreeChunksRow, UsedPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix, StatePrefix, HostDigestPrefix,
+		VolumeTypesRow)
 	all = append(append(all, controlstore.Uncounted(PoolPrefix)...),
 		controlstore.Family{Prefix: UsePrefix, Unowned: true, Owner: controlstore.AccountAtEnd})
 	for _, prefix := range []string{ImagePrefix, UnusedImagePrefix, SnapshotPrefix} {

@@ -198,6 +198,9 @@ func planIndex(v kv.View, uses useSet, b *kv.Batch) error {
 		}
 		b.Add(StateRow(state), -n)
 	}
+	if err := planVolumeTypes(v, b); err != nil {
+		return err
+	}
 	hasVolumes := false
 	err := Scan(v, VolumePrefix, func(_ []byte, d *Volume) error {
 		hasVolumes = true

@@ -57,7 +57,7 @@ func (d *Volume) WrittenInFull() bool { return d.MultiAttach && d.Key.Encrypted(
 func (d *Volume) Modifying() bool { return d.Modification.Number > 0 && d.Modification.Ended == 0 }
 
 // Copying reports whether the host is copying blocks to or from the volume, so that its deletion has to wait.
-func (d *Volume) Copying() bool { return d.Creating || len(d.PendingSnapshots) > 0 }
+func (d *Volume) Copying() bool { return d.Creating || len(d.PendingSnapshots) > 0 || d.Change.Spare }
 
 // Instances returns the instances that the volume is attached to.
 func (d *Volume) Instances() []string {
@@ -111,6 +111,7 @@ func (tx *Tx) AddVolume(d *Volume, tagged tags.Set) {
 
 // PutVolume writes a volume, and tells its host if there is work.
 func (tx *Tx) PutVolume(d *Volume, rev kv.Index) {
+	tx.endAttemptOfFormerHost(d)
 	row := VolumeRow(d.Account, d.ID)
 	tx.Batch.IfRevision(row, rev)
 	tx.Batch.Put(row, Schema.Encode(d))

@@ -160,6 +160,6 @@ func (l *Layers) EndSnapshot(id string, completed bool) bool {
 
 // HasWork reports whether the host has something to do for the volume, or has to maintain its mirror.
 func (d *Volume) HasWork() bool {
-	return d.Creating || d.Deleting || d.Modifying() ||
+	return d.Creating || d.Deleting || d.Modifying() || !d.Change.IsZero() ||
 		d.MirrorState() != MirrorNone || d.FillState() != FillNone || d.LayerState() != LayersIdle
 }

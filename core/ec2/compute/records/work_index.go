@@ -18,6 +18,7 @@ const (
 	copiesOf    = "c/" // <snapshot or image>: the snapshots that get their content from there
 	lineages    = "l/" // <account><lineage>: the copies from the paired region
 	slotsOn     = "r/" // <host>: <account><reservation> with free slots there; the bare term lists those hosts
+	unprotected = "v/" // <Redundancy>: <account><volume>
 	imagesWith  = "f/" // <one of Image.traits>; an id is the key of a registered or a deregistered image
 )
 
@@ -70,11 +71,14 @@ func (s *Store) indexers() map[string]controlstore.Indexer {
 			}
 			return all
 		}),
-		VolumePrefix: indexer(func(rest string, d *Volume) []controlstore.Entry {
-			if !d.hasMirrorFault() {
-				return nil
+		VolumePrefix: indexer(func(rest string, d *Volume) (all []controlstore.Entry) {
+			if d.hasMirrorFault() {
+				all = entry(rest, activeTasks, VolumePrefix)
 			}
-			return entry(rest, activeTasks, VolumePrefix)
+			if d.Unprotected() {
+				all = append(all, entry(rest, unprotected, string(d.Redundancy()))...)
+			}
+			return all
 		}),
 		ReservationPrefix: indexReservation,
 		CopyPrefix: func(id string, _ []byte) ([]controlstore.Entry, error) {

@@ -928,8 +928,8 @@ func (z GroupPlace) Msgsize() (s int) {
 func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(21)
-	var zb0001Mask uint32 /* 21 bits */
+	zb0001Len := uint32(23)
+	var zb0001Mask uint32 /* 23 bits */
 	_ = zb0001Mask
 	if z.Problem == "" {
 		zb0001Len--
@@ -955,37 +955,45 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.CanRelay == false {
+	if z.Domain == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.NoIPv6 == false {
+	if z.NoMirrors == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.LANs == nil {
+	if z.CanRelay == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Cordoned == false {
+	if z.NoIPv6 == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Draining == false {
+	if z.LANs == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.Removed == false {
+	if z.Cordoned == false {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.DrainedAt == 0 {
+	if z.Draining == false {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.LostAt == 0 {
+	if z.Removed == false {
 		zb0001Len--
 		zb0001Mask |= 0x100000
+	}
+	if z.DrainedAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200000
+	}
+	if z.LostAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1042,30 +1050,10 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "dk"
 			o = append(o, 0xa2, 0x64, 0x6b)
-			// check for omitted fields
-			zb0002Len := uint32(3)
-			var zb0002Mask uint8 /* 3 bits */
-			_ = zb0002Mask
-			if z.Disk.Full == false {
-				zb0002Len--
-				zb0002Mask |= 0x4
-			}
-			// variable map header, size zb0002Len
-			o = append(o, 0x80|uint8(zb0002Len))
-
-			// skip if no fields are to be emitted
-			if zb0002Len != 0 {
-				// string "s"
-				o = append(o, 0xa1, 0x73)
-				o = msgp.AppendInt64(o, z.Disk.SizeMiB)
-				// string "f"
-				o = append(o, 0xa1, 0x66)
-				o = msgp.AppendInt64(o, z.Disk.FreeMiB)
-				if (zb0002Mask & 0x4) == 0 { // if not omitted
-					// string "x"
-					o = append(o, 0xa1, 0x78)
-					o = msgp.AppendBool(o, z.Disk.Full)
-				}
+			o, err = z.Disk.MarshalMsg(o)
+			if err != nil {
+				err = msgp.WrapError(err, "Disk")
+				return
 			}
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
@@ -1074,16 +1062,26 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.TunnelKey)
 		}
 		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "fd"
+			o = append(o, 0xa2, 0x66, 0x64)
+			o = msgp.AppendString(o, z.Domain)
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "nm"
+			o = append(o, 0xa2, 0x6e, 0x6d)
+			o = msgp.AppendBool(o, z.NoMirrors)
+		}
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "rl"
 			o = append(o, 0xa2, 0x72, 0x6c)
 			o = msgp.AppendBool(o, z.CanRelay)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "n6"
 			o = append(o, 0xa2, 0x6e, 0x36)
 			o = msgp.AppendBool(o, z.NoIPv6)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "ln"
 			o = append(o, 0xa2, 0x6c, 0x6e)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.LANs)))
@@ -1091,27 +1089,27 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.LANs[za0003])
 			}
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			o = msgp.AppendBool(o, z.Cordoned)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "dg"
 			o = append(o, 0xa2, 0x64, 0x67)
 			o = msgp.AppendBool(o, z.Draining)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "rm"
 			o = append(o, 0xa2, 0x72, 0x6d)
 			o = msgp.AppendBool(o, z.Removed)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "dt"
 			o = append(o, 0xa2, 0x64, 0x74)
 			o = msgp.AppendInt64(o, z.DrainedAt)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, z.LostAt)
@@ -1243,54 +1241,27 @@ func (z *Host) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "dk":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+			bts, err = z.Disk.UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Disk")
 				return
-			}
-			if zb0004 > z26707251limitMaps {
-				err = msgp.ErrLimitExceeded
-				return
-			}
-			for zb0004 > 0 {
-				zb0004--
-				field, bts, err = msgp.ReadMapKeyZC(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Disk")
-					return
-				}
-				switch msgp.UnsafeString(field) {
-				case "s":
-					z.Disk.SizeMiB, bts, err = msgp.ReadInt64Bytes(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Disk", "SizeMiB")
-						return
-					}
-				case "f":
-					z.Disk.FreeMiB, bts, err = msgp.ReadInt64Bytes(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Disk", "FreeMiB")
-						return
-					}
-				case "x":
-					z.Disk.Full, bts, err = msgp.ReadBoolBytes(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Disk", "Full")
-						return
-					}
-				default:
-					bts, err = msgp.Skip(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Disk")
-						return
-					}
-				}
 			}
 		case "tk":
 			z.TunnelKey, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "TunnelKey")
+				return
+			}
+		case "fd":
+			z.Domain, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Domain")
+				return
+			}
+		case "nm":
+			z.NoMirrors, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "NoMirrors")
 				return
 			}
 		case "rl":
@@ -1306,20 +1277,20 @@ func (z *Host) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "ln":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "LANs")
 				return
 			}
-			if zb0005 > z26707251limitArrays {
+			if zb0004 > z26707251limitArrays {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.LANs) >= int(zb0005) {
-				z.LANs = (z.LANs)[:zb0005]
+			if cap(z.LANs) >= int(zb0004) {
+				z.LANs = (z.LANs)[:zb0004]
 			} else {
-				z.LANs = make([]string, zb0005)
+				z.LANs = make([]string, zb0004)
 			}
 			for za0003 := range z.LANs {
 				z.LANs[za0003], bts, err = msgp.ReadStringBytes(bts)
@@ -1380,7 +1351,7 @@ func (z *Host) Msgsize() (s int) {
 	for za0002 := range z.OtherAddresses {
 		s += msgp.StringPrefixSize + len(z.OtherAddresses[za0002])
 	}
-	s += 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.TunnelKey) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
+	s += 3 + z.Disk.Msgsize() + 3 + msgp.StringPrefixSize + len(z.TunnelKey) + 3 + msgp.StringPrefixSize + len(z.Domain) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.LANs {
 		s += msgp.StringPrefixSize + len(z.LANs[za0003])
 	}
@@ -1389,15 +1360,19 @@ func (z *Host) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z HostDisk) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *HostDisk) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.Full == false {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if z.Failed == false {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1414,6 +1389,11 @@ func (z HostDisk) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "x"
 			o = append(o, 0xa1, 0x78)
 			o = msgp.AppendBool(o, z.Full)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			o = msgp.AppendBool(o, z.Failed)
 		}
 	}
 	return
@@ -1459,6 +1439,12 @@ func (z *HostDisk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Full")
 				return
 			}
+		case "e":
+			z.Failed, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Failed")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1472,8 +1458,8 @@ func (z *HostDisk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z HostDisk) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize
+func (z *HostDisk) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize
 	return
 }
 
@@ -2747,8 +2733,8 @@ func (z *Import) Msgsize() (s int) {
 func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(65)
-	var zb0001Mask [2]uint64 /* 65 bits */
+	zb0001Len := uint32(66)
+	var zb0001Mask [2]uint64 /* 66 bits */
 	_ = zb0001Mask
 	if z.LaunchIndex == 0 {
 		zb0001Len--
@@ -2898,45 +2884,49 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask[0] |= 0x40000000000000
 	}
-	if z.MoveError == "" {
+	if z.MoveByHand == false {
 		zb0001Len--
 		zb0001Mask[0] |= 0x80000000000000
 	}
-	if z.FailedDrain == 0 {
+	if z.MoveError == "" {
 		zb0001Len--
 		zb0001Mask[0] |= 0x100000000000000
 	}
-	if z.Restart == false {
+	if z.FailedDrain == 0 {
 		zb0001Len--
 		zb0001Mask[0] |= 0x200000000000000
 	}
-	if z.Checks.IsZero() {
+	if z.Restart == false {
 		zb0001Len--
 		zb0001Mask[0] |= 0x400000000000000
 	}
-	if z.InterfaceChanges == nil {
+	if z.Checks.IsZero() {
 		zb0001Len--
 		zb0001Mask[0] |= 0x800000000000000
 	}
-	if z.Fleet == "" {
+	if z.InterfaceChanges == nil {
 		zb0001Len--
 		zb0001Mask[0] |= 0x1000000000000000
 	}
-	if z.SpotRequest == "" {
+	if z.Fleet == "" {
 		zb0001Len--
 		zb0001Mask[0] |= 0x2000000000000000
 	}
-	if z.OneTime == false {
+	if z.SpotRequest == "" {
 		zb0001Len--
 		zb0001Mask[0] |= 0x4000000000000000
 	}
-	if z.Capacity.IsZero() {
+	if z.OneTime == false {
 		zb0001Len--
 		zb0001Mask[0] |= 0x8000000000000000
 	}
-	if z.ReservedBy == "" {
+	if z.Capacity.IsZero() {
 		zb0001Len--
 		zb0001Mask[1] |= 0x1
+	}
+	if z.ReservedBy == "" {
+		zb0001Len--
+		zb0001Mask[1] |= 0x2
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3268,21 +3258,26 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendUint32(o, z.MoveNumber)
 		}
 		if (zb0001Mask[0] & 0x80000000000000) == 0 { // if not omitted
+			// string "mh"
+			o = append(o, 0xa2, 0x6d, 0x68)
+			o = msgp.AppendBool(o, z.MoveByHand)
+		}
+		if (zb0001Mask[0] & 0x100000000000000) == 0 { // if not omitted
 			// string "me"
 			o = append(o, 0xa2, 0x6d, 0x65)
 			o = msgp.AppendString(o, z.MoveError)
 		}
-		if (zb0001Mask[0] & 0x100000000000000) == 0 { // if not omitted
+		if (zb0001Mask[0] & 0x200000000000000) == 0 { // if not omitted
 			// string "fd"
 			o = append(o, 0xa2, 0x66, 0x64)
 			o = msgp.AppendInt64(o, z.FailedDrain)
 		}
-		if (zb0001Mask[0] & 0x200000000000000) == 0 { // if not omitted
+		if (zb0001Mask[0] & 0x400000000000000) == 0 { // if not omitted
 			// string "rt"
 			o = append(o, 0xa2, 0x72, 0x74)
 			o = msgp.AppendBool(o, z.Restart)
 		}
-		if (zb0001Mask[0] & 0x400000000000000) == 0 { // if not omitted
+		if (zb0001Mask[0] & 0x800000000000000) == 0 { // if not omitted
 			// string "sc"
 			o = append(o, 0xa2, 0x73, 0x63)
 			o, err = z.Checks.MarshalMsg(o)
@@ -3291,7 +3286,7 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 				return
 			}
 		}
-		if (zb0001Mask[0] & 0x800000000000000) == 0 { // if not omitted
+		if (zb0001Mask[0] & 0x1000000000000000) == 0 { // if not omitted
 			// string "nc"
 			o = append(o, 0xa2, 0x6e, 0x63)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.InterfaceChanges)))
@@ -3303,22 +3298,22 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask[0] & 0x1000000000000000) == 0 { // if not omitted
+		if (zb0001Mask[0] & 0x2000000000000000) == 0 { // if not omitted
 			// string "fl"
 			o = append(o, 0xa2, 0x66, 0x6c)
 			o = msgp.AppendString(o, z.Fleet)
 		}
-		if (zb0001Mask[0] & 0x2000000000000000) == 0 { // if not omitted
+		if (zb0001Mask[0] & 0x4000000000000000) == 0 { // if not omitted
 			// string "sr"
 			o = append(o, 0xa2, 0x73, 0x72)
 			o = msgp.AppendString(o, z.SpotRequest)
 		}
-		if (zb0001Mask[0] & 0x4000000000000000) == 0 { // if not omitted
+		if (zb0001Mask[0] & 0x8000000000000000) == 0 { // if not omitted
 			// string "ot"
 			o = append(o, 0xa2, 0x6f, 0x74)
 			o = msgp.AppendBool(o, z.OneTime)
 		}
-		if (zb0001Mask[0] & 0x8000000000000000) == 0 { // if not omitted
+		if (zb0001Mask[1] & 0x1) == 0 { // if not omitted
 			// string "cs"
 			o = append(o, 0xa2, 0x63, 0x73)
 			// check for omitted fields
@@ -3350,7 +3345,7 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask[1] & 0x1) == 0 { // if not omitted
+		if (zb0001Mask[1] & 0x2) == 0 { // if not omitted
 			// string "cu"
 			o = append(o, 0xa2, 0x63, 0x75)
 			o = msgp.AppendString(o, z.ReservedBy)
@@ -3923,6 +3918,12 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "MoveNumber")
 				return
 			}
+		case "mh":
+			z.MoveByHand, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MoveByHand")
+				return
+			}
 		case "me":
 			z.MoveError, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -4057,7 +4058,7 @@ func (z *Instance) Msgsize() (s int) {
 	for za0001 := range z.Disks {
 		s += z.Disks[za0001].Msgsize()
 	}
-	s += 3 + z.Source.Msgsize() + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransitionReason) + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Placement.Group) + 2 + msgp.StringPrefixSize + len(z.Placement.Name) + 2 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveTo) + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.MoveError) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + z.Checks.Msgsize() + 3 + msgp.ArrayHeaderSize
+	s += 3 + z.Source.Msgsize() + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransitionReason) + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Placement.Group) + 2 + msgp.StringPrefixSize + len(z.Placement.Name) + 2 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveTo) + 3 + msgp.Uint32Size + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveError) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + z.Checks.Msgsize() + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.InterfaceChanges {
 		s += z.InterfaceChanges[za0002].Msgsize()
 	}

@@ -13,6 +13,122 @@ const (
 )
 
 // MarshalMsg implements msgp.Marshaler
+func (z *BackendChange) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.To == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Percent == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.Attempt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.Spare == false {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "t"
+			o = append(o, 0xa1, 0x74)
+			o = msgp.AppendString(o, z.To)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "g"
+			o = append(o, 0xa1, 0x67)
+			o = msgp.AppendInt(o, z.Percent)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "a"
+			o = append(o, 0xa1, 0x61)
+			o = msgp.AppendUint32(o, z.Attempt)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendBool(o, z.Spare)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *BackendChange) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z77c66addlimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "t":
+			z.To, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "To")
+				return
+			}
+		case "g":
+			z.Percent, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Percent")
+				return
+			}
+		case "a":
+			z.Attempt, bts, err = msgp.ReadUint32Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Attempt")
+				return
+			}
+		case "s":
+			z.Spare, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Spare")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *BackendChange) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.To) + 2 + msgp.IntSize + 2 + msgp.Uint32Size + 2 + msgp.BoolSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Content) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -1175,8 +1291,8 @@ func (z *MetadataDefaults) Msgsize() (s int) {
 func (z *Modification) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.Number == 0 {
 		zb0001Len--
@@ -1205,6 +1321,10 @@ func (z *Modification) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Throughput == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.Error == "" {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1245,6 +1365,11 @@ func (z *Modification) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "th"
 			o = append(o, 0xa2, 0x74, 0x68)
 			o = msgp.AppendInt(o, z.Throughput)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "er"
+			o = append(o, 0xa2, 0x65, 0x72)
+			o = msgp.AppendString(o, z.Error)
 		}
 	}
 	return
@@ -1314,6 +1439,12 @@ func (z *Modification) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Throughput")
 				return
 			}
+		case "er":
+			z.Error, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Error")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1328,7 +1459,7 @@ func (z *Modification) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Modification) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Uint32Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.IntSize + 3 + msgp.IntSize
+	s = 1 + 2 + msgp.Uint32Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Error)
 	return
 }
 
@@ -2908,8 +3039,8 @@ func (z Tier) Msgsize() (s int) {
 func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(47)
-	var zb0001Mask uint64 /* 47 bits */
+	zb0001Len := uint32(49)
+	var zb0001Mask uint64 /* 49 bits */
 	_ = zb0001Mask
 	if z.IOPS == 0 {
 		zb0001Len--
@@ -3050,6 +3181,14 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Unmerged == false {
 		zb0001Len--
 		zb0001Mask |= 0x400000000000
+	}
+	if z.Copy == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800000000000
+	}
+	if z.Change.IsZero() {
+		zb0001Len--
+		zb0001Mask |= 0x1000000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3296,6 +3435,20 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "um"
 			o = append(o, 0xa2, 0x75, 0x6d)
 			o = msgp.AppendBool(o, z.Unmerged)
+		}
+		if (zb0001Mask & 0x800000000000) == 0 { // if not omitted
+			// string "cp"
+			o = append(o, 0xa2, 0x63, 0x70)
+			o = msgp.AppendUint32(o, z.Copy)
+		}
+		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
+			// string "bc"
+			o = append(o, 0xa2, 0x62, 0x63)
+			o, err = z.Change.MarshalMsg(o)
+			if err != nil {
+				err = msgp.WrapError(err, "Change")
+				return
+			}
 		}
 	}
 	return
@@ -3639,6 +3792,18 @@ func (z *Volume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Unmerged")
 				return
 			}
+		case "cp":
+			z.Copy, bts, err = msgp.ReadUint32Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Copy")
+				return
+			}
+		case "bc":
+			bts, err = z.Change.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Change")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -3661,6 +3826,98 @@ func (z *Volume) Msgsize() (s int) {
 	for za0002 := range z.PendingSnapshots {
 		s += z.PendingSnapshots[za0002].Msgsize()
 	}
-	s += 3 + z.LastSnapshot.Msgsize() + 3 + msgp.BoolSize
+	s += 3 + z.LastSnapshot.Msgsize() + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + z.Change.Msgsize()
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *VolumeTypes) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 1
+	// string "b"
+	o = append(o, 0x81, 0xa1, 0x62)
+	o = msgp.AppendMapHeader(o, uint32(len(z.Backends)))
+	for za0001, za0002 := range z.Backends {
+		o = msgp.AppendString(o, za0001)
+		o = msgp.AppendString(o, za0002)
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *VolumeTypes) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z77c66addlimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "b":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Backends")
+				return
+			}
+			if zb0002 > z77c66addlimitMaps {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if z.Backends == nil {
+				z.Backends = make(map[string]string, zb0002)
+			} else if len(z.Backends) > 0 {
+				clear(z.Backends)
+			}
+			for zb0002 > 0 {
+				var za0002 string
+				zb0002--
+				var za0001 string
+				za0001, bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Backends")
+					return
+				}
+				za0002, bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Backends", za0001)
+					return
+				}
+				z.Backends[za0001] = za0002
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *VolumeTypes) Msgsize() (s int) {
+	s = 1 + 2 + msgp.MapHeaderSize
+	if z.Backends != nil {
+		for za0001, za0002 := range z.Backends {
+			_ = za0002
+			s += msgp.StringPrefixSize + len(za0001) + msgp.StringPrefixSize + len(za0002)
+		}
+	}
 	return
 }

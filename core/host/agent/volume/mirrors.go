@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -131,3 +132,6 @@ func (c *Controller) SendFinal(ctx context.Context, volumes []*records.Volume, s
 	}
 	return nil
 }
+
+// CanExport reports whether the path of a directory is short enough for the socket that mirrored volumes need.
+func CanExport(dir hostfs.Dir) bool { return len(dir.ExportSocket()+hostfs.Partial) <= maxSocketPath }
