@@ -150,6 +150,9 @@ func (s *Server) encodeVolumeStatus(v *records.Volume) model.VolumeStatusItem {
 		out.VolumeStatus.Details = append(out.VolumeStatus.Details,
 			model.VolumeStatusDetails{Name: new("mirror"), Status: &mirror})
 	}
+	// The detail redundancy is an extension too.
+	out.VolumeStatus.Details = append(out.VolumeStatus.Details,
+		model.VolumeStatusDetails{Name: new("redundancy"), Status: new(string(v.Redundancy()))})
 	return out
 }
 

@@ -16,8 +16,9 @@ type Monitor struct {
 	Process func() health.Process
 	// Symptoms returns this server's symptoms without any I/O. It may be nil.
 	Symptoms func() []health.Symptom
-	// Instances returns instance problems. It may be nil, and is called only while the server is serving requests.
-	Instances func(context.Context) ([]string, error)
+	// Instances returns the state of instances and volumes. It may be nil, and is called only while the server is
+	// serving requests.
+	Instances func(context.Context) (health.Records, error)
 	// Backups is like Instances, for the scheduled backups.
 	Backups func(context.Context) ([]string, error)
 

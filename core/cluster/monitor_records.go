@@ -20,7 +20,7 @@ type recordsCache struct {
 
 // get returns the result of a new search, or the last result if ctx is done first. A result is reused for 200 times as
 // long as its search took, up to 30 s: a small region is always up to date, and a large one spends little.
-func (c *recordsCache) get(ctx context.Context, search func(context.Context) ([]string, error)) health.Records {
+func (c *recordsCache) get(ctx context.Context, search func(context.Context) (health.Records, error)) health.Records {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.reading == nil && !time.Now().Before(c.expires) {
@@ -38,12 +38,12 @@ func (c *recordsCache) get(ctx context.Context, search func(context.Context) ([]
 	return c.last
 }
 
-func (c *recordsCache) refresh(ctx context.Context, search func(context.Context) ([]string, error)) {
+func (c *recordsCache) refresh(ctx context.Context, search func(context.Context) (health.Records, error)) {
 	began := time.Now()
 	found, err := Within(ctx, &c.overdue, ReadTimeout, search)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.last = (health.Records{Instances: found})
+	c.last = found
 	if err != nil {
 		c.last.Unreadable = err.Error()
 	} else {

@@ -40,6 +40,15 @@ groups:
           description: Do not stop any node. Run "aureole cluster status" to see why redundancy is reduced.
           runbook_url: "docs/problems/README.md"
 
+      - alert: AureoleVolumesDegraded
+        expr: aureole_health_unprotected_volumes{redundancy="degraded"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mirrored volumes in the cluster of {{ $labels.instance }} have only one good copy."
+          description: Do not stop any host. "aureole admin volume unprotected" lists the volumes.
+          runbook_url: "docs/problems/instance.md"
+
       - alert: AureoleNodeUnreachable
         expr: aureole_cluster_member_up == 0
         for: 5m

@@ -117,7 +117,7 @@ func TestStaleMirrorIsNotStarted(t *testing.T) {
 	second.revive(t)
 	awaitText(t, "lost", func(t testing.TB) string { return r.status(t)[first.name].State })
 	time.Sleep(3 * time.Second) // for a recovery that must not come
-	if on, status := r.hostOf(t, g.id), v.status(t); on != first || !strings.HasSuffix(status, "stale") {
+	if on, status := r.hostOf(t, g.id), v.status(t); on != first || !strings.Contains(status, "stale") {
 		t.Fatalf("the instance is on %s, its volume is %s", on.name, status)
 	}
 	first.revive(t)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/cluster/health"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -37,6 +38,8 @@ type Compute struct {
 	Problems  []string       `json:"problems"`  // problems of the first few affected mirrored volumes and instances
 	// Examined is how many instances were examined for problems; 0 if all were.
 	Examined int `json:"examined,omitempty"`
+
+	Volumes health.Volumes `json:"volumes"`
 }
 
 // Instance is an instance that is not terminated.
@@ -50,14 +53,17 @@ type Instance struct {
 
 func (h *handler) compute(r *http.Request) (any, error) { return h.describeCompute(r.Context()) }
 
-// InstanceProblems returns Compute.Problems, for the server's health report.
-func (s Services) InstanceProblems(ctx context.Context) ([]string, error) {
+// ComputeHealth returns Compute.Problems and Compute.Volumes, for the server's health report.
+func (s Services) ComputeHealth(ctx context.Context) (health.Records, error) {
 	// A compute-only node cannot read the instances of all accounts.
 	if s.HasShare {
-		return nil, nil
+		return health.Records{}, nil
 	}
 	c, err := (&handler{Services: s}).describeCompute(ctx)
-	return c.Problems, err
+	if err != nil {
+		return health.Records{}, err
+	}
+	return health.Records{Instances: c.Problems, Volumes: &c.Volumes}, nil
 }
 
 func (h *handler) describeCompute(ctx context.Context) (Compute, error) {
@@ -84,6 +90,15 @@ func (h *handler) describeCompute(ctx context.Context) (Compute, error) {
 		}
 		delete(c.States, records.Terminated.String())
 		c.Instances, c.Problems = []Instance{}, []string{}
+		if c.Volumes, err = h.countVolumes(v); err != nil {
+			return err
+		}
+		for _, host := range all {
+			if host.Disk.Failed && !host.Removed && len(c.Problems) < maxListed {
+				c.Problems = append(c.Problems, fmt.Sprintf("the volume disk of host %s has failed, so that host gets "+
+					"no new volumes or instances", h.nodeName(host.ID)))
+			}
+		}
 		faulty, err := h.Records.MirrorFaults(v, maxListed)
 		if err != nil {
 			return err

@@ -2,11 +2,13 @@ package adminapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/cluster/health"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -88,6 +90,24 @@ func (c *Client) MapVolumeType(ctx context.Context, volumeType, backend string) 
 	return all, c.call(ctx, http.MethodPut, "volume-types/"+url.PathEscape(volumeType), backend, &all)
 }
 
+// countVolumes counts the volumes of all accounts by their redundancy.
+func (h *handler) countVolumes(v kv.View) (c health.Volumes, _ error) {
+	count := func(n *int, kind records.Redundancy) error {
+		return h.Records.EachByRedundancy(v, "", func(_, _ string) (bool, error) {
+			*n++
+			return true, nil
+		}, kind)
+	}
+	_, chosen, err := records.GetVolumeTypes(v)
+	c.NoDefault = chosen == 0
+	err = errors.Join(err, count(&c.SingleCopy, records.SingleCopy), count(&c.Degraded, records.Degraded),
+		h.Records.EachByRedundancy(v, "", func(_, _ string) (bool, error) {
+			c.AnyMirrored = true
+			return false, nil
+		}, records.TwoCopies))
+	return c, err
+}
+
 // volumesPerPage is the maximum length of UnprotectedVolumes.Volumes.
 const volumesPerPage = 1000
 
@@ -113,21 +133,24 @@ func (h *handler) unprotectedVolumes(r *http.Request) (any, error) {
 		return nil, errNeedsStorageNode()
 	}
 	page := UnprotectedVolumes{Volumes: []UnprotectedVolume{}}
-	kinds := []records.Redundancy{records.SingleCopy, records.Degraded}
 	err := h.Records.View(r.Context(), func(v kv.View) error {
-		return h.Records.EachUnprotected(v, kinds, r.URL.Query().Get("after"), func(account, id string) (bool, error) {
+		return h.Records.EachByRedundancy(v, r.URL.Query().Get("after"), func(account, id string) (bool, error) {
 			d, _, err := records.GetVolume(v, account, id)
-			if err != nil || !d.Unprotected() {
+			if err != nil {
 				return true, records.IgnoreNotFound(err)
 			}
+			redundancy := records.SingleCopy
+			if d.Mirrored {
+				redundancy = records.Degraded
+			}
 			page.Volumes = append(page.Volumes, UnprotectedVolume{
-				id, account, d.Type, d.SizeGiB, d.Instance, h.nodeName(d.Host), string(d.Redundancy()),
+				id, account, d.Type, d.SizeGiB, d.Instance, h.nodeName(d.Host), string(redundancy),
 			})
 			if len(page.Volumes) == volumesPerPage {
 				page.Next = account + id
 			}
 			return page.Next == "", nil
-		})
+		}, records.SingleCopy, records.Degraded)
 	})
 	return page, err
 }

@@ -27,6 +27,11 @@ func (h Health) Collect(ch chan<- prometheus.Metric) {
 			"Additional node failures that can be tolerated without interrupting reads or writes.", v.Tolerates,
 			nil)
 	}
+	if v.Volumes != nil {
+		const help = "EBS volumes that have only one good copy."
+		send("unprotected_volumes", help, v.Volumes.SingleCopy, prometheus.Labels{"redundancy": "single-copy"})
+		send("unprotected_volumes", help, v.Volumes.Degraded, prometheus.Labels{"redundancy": "degraded"})
+	}
 	counts := make(map[health.Kind]int)
 	for _, p := range v.Problems {
 		counts[p.Kind]++

@@ -27,8 +27,8 @@ func (s *Server) openAdmin(ctx context.Context) error {
 	log := s.log.With("part", "admin")
 	s.monitor.symptoms.Stalls, s.monitor.symptoms.Troubles = s.front.clients.Stalls, s.controllers.Troubles
 	s.monitor.health.Process, s.monitor.health.Symptoms = s.process, s.monitor.symptoms.List
-	s.monitor.health.Instances = func(ctx context.Context) ([]string, error) {
-		return s.adminServices().InstanceProblems(ctx)
+	s.monitor.health.Instances = func(ctx context.Context) (health.Records, error) {
+		return s.adminServices().ComputeHealth(ctx)
 	}
 	s.monitor.health.Backups = s.backupProblems
 	c := adminapi.Config{

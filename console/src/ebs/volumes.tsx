@@ -161,6 +161,15 @@ export function Volumes() {
   );
 }
 
+const redundancies: Record<string, string> = {
+  'single-copy': 'One copy, which is lost with its host. In a cluster, the tag aureole:mirror=true adds a second.',
+  degraded: 'Only one copy is good until the mirror is in sync.',
+  mirrored:
+    'Copies on two hosts. Flushes wait for both, fast launch does not apply, and an instance that can be recovered ' +
+    'stops running while its host is cut off from the cluster.',
+  ceph: 'Stored in Ceph, independent of any host. I/O waits while Ceph is unavailable.',
+};
+
 function Status({ id }: { id: string }) {
   const call = ec2(DescribeVolumeStatusCommand, { VolumeIds: [id] }).map((out) => out.VolumeStatuses?.[0]);
   return (
@@ -169,11 +178,13 @@ function Status({ id }: { id: string }) {
         {(status) => {
           const progress = status?.InitializationStatusDetails?.Progress;
           const details = status?.VolumeStatus?.Details?.map((check) => [check.Name, check.Status]) ?? [];
+          const { redundancy, ...checks } = Object.fromEntries(details);
           return (
             <Properties
               of={{
                 Status: <State value={status?.VolumeStatus?.Status} />,
-                ...Object.fromEntries(details),
+                ...checks,
+                Redundancy: redundancies[redundancy],
                 ...(progress !== undefined && { 'Initialization progress': `${progress}%` }),
                 Events: status?.Events?.map((event) => event.Description).join(' '),
               }}

@@ -53,6 +53,7 @@ export interface Compute {
   hypervisor: string;
   simulated: boolean;
   hosts: number;
+  volumes: { singleCopy: number; degraded: number };
   vcpus: number;
   usedVcpus: number;
   memoryMiB: number;
@@ -179,6 +180,14 @@ export interface Ring {
   devices: Device[] | null;
 }
 
+export interface UnprotectedVolume {
+  id: string;
+  account: string;
+  instance?: string;
+  host: string;
+  redundancy: string;
+}
+
 export interface Account {
   id: string;
   name?: string;
@@ -192,6 +201,11 @@ export const accounts = command<Account[]>(['admin', 'account', 'list'], 'GET', 
 export const status = command<Status>(['status'], 'GET', '/status');
 export const coldStores = command<{ stores: ColdStore[] }>(['admin', 'cold', 'status'], 'GET', '/cold');
 export const cluster = command<Cluster>(['cluster', 'status'], 'GET', '/cluster');
+export const unprotectedVolumes = command<{ volumes: UnprotectedVolume[] }>(
+  ['admin', 'volume', 'unprotected'],
+  'GET',
+  '/volumes/unprotected',
+);
 export const ring = command<Ring>(['ring'], 'GET', '/ring');
 
 const noBackup: Problem = {

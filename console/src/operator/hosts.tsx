@@ -33,6 +33,7 @@ function hypervisor({ simulated, hosts, hypervisor }: Compute) {
 
 /** Shows the instances of all accounts, and the capacity of the hosts that run real guests. */
 export function ComputeCapacity({ compute }: { compute: Compute }) {
+  const { singleCopy, degraded } = compute.volumes;
   const states = Object.entries(compute.states).map(([state, n]) => `${count(n)} ${state}`);
   return (
     <Panel title="Compute">
@@ -40,6 +41,7 @@ export function ComputeCapacity({ compute }: { compute: Compute }) {
         of={{
           Hypervisor: hypervisor(compute),
           'Instances of all accounts': states.join(', ') || 'none',
+          'Unprotected volumes': `${count(singleCopy)} single-copy, ${count(degraded)} degraded`,
           ...(compute.hosts > 0 && { vCPUs: <Processors of={compute} />, Memory: <Memory of={compute} /> }),
         }}
       />

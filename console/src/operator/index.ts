@@ -30,6 +30,12 @@ export const operator: Section = {
       page: lazy(() => import('./hosts'), 'Hosts'),
     },
     {
+      path: '/operator/volumes',
+      label: 'Unprotected volumes',
+      needs: 'aureole:ListUnprotectedVolumes',
+      page: lazy(() => import('./volumes'), 'UnprotectedVolumes'),
+    },
+    {
       path: '/operator/ring',
       label: 'Ring and devices',
       needs: 'aureole:GetRing',

@@ -48,6 +48,7 @@ type Observation struct {
 // Records holds the instance and backup problems recorded in the metadata store.
 type Records struct {
 	Instances  []string // problems of the first few affected instances
+	Volumes    *Volumes // nil if not known
 	Unreadable string   // why that is not known
 	Backups    []string // what is wrong with the scheduled backups, each with its remedy
 }
@@ -170,6 +171,7 @@ type Verdict struct {
 	Summary   string            // one or two sentences for the operator
 	Nodes     map[string]string // a short reason for each unreliable node, by ID
 	Exposed   int               // partitions whose replicas the ring puts on one node
+	Volumes   *Volumes          // nil if not known
 }
 
 // Ready reports whether clients should be sent to the server.
@@ -222,6 +224,7 @@ func Assess(o Observation) Verdict {
 	}
 	a.symptoms()
 	a.Summary = a.summary()
+	a.volumes()
 	return a.Verdict
 }
 
@@ -335,10 +338,8 @@ func (a *assessment) summary() string {
 		return "This node is not ready."
 	case a.Shards == nil:
 		return ""
-	case a.Tolerates == 1:
-		return "Any one node may fail."
-	case a.Tolerates > 1:
-		return fmt.Sprintf("Any %d nodes may fail.", a.Tolerates)
+	case a.Tolerates > 0:
+		return tolerance(a.Tolerates)
 	case len(a.Roster.StorageNodes()) == 1:
 		return "One node has all data, and requests fail while that node is unreachable. " +
 			"Join two more without --compute-only to change that."

@@ -63,16 +63,22 @@ type Agent struct {
 	work     sync.WaitGroup
 	serving  lock.RWMutex // held for reading during calls from other hosts
 
-	endStarts func() // stops the controllers that start VMs, and waits for them
+	releaseDir func() error
+	endStarts  func() // stops the controllers that start VMs, and waits for them
 }
 
 // Open registers the host, configures the network for the running VMs, and starts the agent.
 func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	cfg.setDefaults()
 	a := &Agent{cfg: cfg, log: cfg.Logger, inventory: inventory.New(cfg.Host)}
+	release, err := claimDir(ctx, &cfg)
+	if err != nil {
+		return nil, fmt.Errorf("agent: %w", err)
+	}
+	a.releaseDir = sync.OnceValue(release)
 	driver, err := a.openNetworkDriver(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("agent: network: %w", err)
+		return nil, errors.Join(fmt.Errorf("agent: network: %w", err), release())
 	}
 	a.lifetime, a.stop = context.WithCancel(context.WithoutCancel(ctx))
 	a.network = hostnet.New(a.lifetime, driver, hostnet.Config{
@@ -153,6 +159,7 @@ func (a *Agent) compose(ctx context.Context) error {
 		Host: cfg.Host, Disk: diskspace.Disk{Dir: hostfs.Dir(cfg.Dir).Volumes(), Measure: cfg.MeasureDisk},
 		Records: cfg.Hosting, Pause: cfg.Hypervisor.Pause, Logger: a.log, Metrics: cfg.Controllers,
 		EndMirror: func(ctx context.Context, id string) error { return a.volumeStore.EndMirror(ctx, id) },
+		Probe:     func() error { return space.WriteProbe(hostfs.Dir(cfg.Dir).Probe()) },
 		Released:  func(id string) { a.instances.Enqueue(instance.ID(id), true) },
 	})
 	p, err := open(ctx, dirs)
@@ -307,7 +314,7 @@ func (a *Agent) Close() error {
 	if a.volumeStore != nil {
 		a.volumeStore.Close()
 	}
-	return a.network.Close()
+	return errors.Join(a.network.Close(), a.releaseDir())
 }
 
 // Warnings returns messages for the operator about what the host cannot do.

@@ -43,6 +43,17 @@ func registerHost(ctx context.Context, cfg *Config) (rebooted bool, err error) {
 	return before.BootID != "" && before.BootID != h.BootID, nil
 }
 
+// claimDir reserves the agent's directory for this host.
+func claimDir(ctx context.Context, cfg *Config) (release func() error, err error) {
+	if cfg.NoGuests {
+		return func() error { return nil }, nil
+	}
+	return hostfs.Dir(cfg.Dir).Claim(cfg.Host, func(id string) (bool, error) {
+		h, err := cfg.Hosting.HostRecord(ctx, id)
+		return err == nil && !h.Removed, records.IgnoreNotFound(err)
+	})
+}
+
 // guestMemory returns how much of a host's memory guests may have. The rest is for the kernel, the server and the
 // emulators themselves.
 func guestMemory(total int64) int64 { return total - min(1<<30+total/16, total/2) }

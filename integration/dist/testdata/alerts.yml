@@ -39,6 +39,14 @@ tests:
         exp_samples: [{labels: '{alertname="AureoleNoNodeMayFail",instance="bad"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'aureole_health_unprotected_volumes{job="aureole",instance="good",redundancy="single-copy"}', values: 1+0x70}
+      - {series: 'aureole_health_unprotected_volumes{job="aureole",instance="bad",redundancy="degraded"}', values: 1+0x70}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: [{labels: '{alertname="AureoleVolumesDegraded",instance="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'aureole_cluster_member_up{job="aureole",instance="good",member="b"}', values: 1+0x70}
       - {series: 'aureole_cluster_member_up{job="aureole",instance="bad",member="b"}', values: 0+0x70}
     promql_expr_test:

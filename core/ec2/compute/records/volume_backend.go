@@ -3,6 +3,7 @@ package records
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -129,22 +130,44 @@ func (d *Volume) Redundancy() Redundancy {
 	return TwoCopies
 }
 
-// Unprotected reports whether the volume has data that would be lost with its host.
-func (d *Volume) Unprotected() bool {
-	return d.Usable() && (d.Redundancy() == SingleCopy || d.Redundancy() == Degraded)
+// redundancyTerms returns the names under which the index lists a volume in files.
+func (d *Volume) redundancyTerms() []string {
+	switch r := d.Redundancy(); {
+	case !d.Usable() || r == InCephPool:
+		return nil
+	case r == TwoCopies:
+		return []string{string(r), mirroredOn(d.Host), mirroredOn(d.MirrorHost)}
+	default:
+		return []string{string(r)}
+	}
 }
 
-// EachUnprotected calls f with the unprotected volumes of all accounts that have one of the given redundancies, until f
-// returns false or an error. It begins behind after, which is an account followed by a volume ID. It reads no row, and
-// may be ahead of v.
-func (s *Store) EachUnprotected(
-	v kv.View, kinds []Redundancy, after string, f func(account, id string) (bool, error),
+func mirroredOn(host string) string { return "on-" + host }
+
+// EachByRedundancy calls f with the usable volumes of all accounts that have one of the given redundancies, until f
+// returns false or an error. It begins behind after, which is an account followed by a volume ID. It reads no volume,
+// and may be ahead of v.
+//
+// Degraded includes the volumes with a copy on a host that has failed. Their records say so only after a write.
+func (s *Store) EachByRedundancy(
+	v kv.View, after string, f func(account, id string) (bool, error), kinds ...Redundancy,
 ) error {
-	var terms []string
+	var names []string
 	for _, kind := range kinds {
-		terms = append(terms, unprotected+string(kind))
+		names = append(names, string(kind))
 	}
-	return s.index.Each(v, terms, after, func(rest string) (bool, error) {
+	if slices.Contains(kinds, Degraded) {
+		err := s.EachHost(v, func(h *Host) error {
+			if h.State != HostUp || h.Disk.Failed || s.unresponsive(h.ID) {
+				names = append(names, mirroredOn(h.ID))
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return s.index.Each(v, termsOf(redundancies, names), after, func(rest string) (bool, error) {
 		return f(rest[:AccountIDLength], rest[AccountIDLength:])
 	})
 }

@@ -13,13 +13,13 @@ import (
 // The index maps terms to IDs. A storage node also indexes the terms below, so that controllers read only the rows that
 // need work. Each comment gives the term's suffix, and then the IDs listed under it.
 const (
-	dueRows     = "d/" // <prefix>; an id is a time followed by the rest of the key
-	activeTasks = "t/" // <prefix>; an id is the rest of the key, or <account>.<image> for UnusedImagePrefix
-	copiesOf    = "c/" // <snapshot or image>: the snapshots that get their content from there
-	lineages    = "l/" // <account><lineage>: the copies from the paired region
-	slotsOn     = "r/" // <host>: <account><reservation> with free slots there; the bare term lists those hosts
-	unprotected = "v/" // <Redundancy>: <account><volume>
-	imagesWith  = "f/" // <one of Image.traits>; an id is the key of a registered or a deregistered image
+	dueRows      = "d/" // <prefix>; an id is a time followed by the rest of the key
+	activeTasks  = "t/" // <prefix>; an id is the rest of the key, or <account>.<image> for UnusedImagePrefix
+	copiesOf     = "c/" // <snapshot or image>: the snapshots that get their content from there
+	lineages     = "l/" // <account><lineage>: the copies from the paired region
+	slotsOn      = "r/" // <host>: <account><reservation> with free slots there; the bare term lists those hosts
+	redundancies = "v/" // <one of Volume.redundancyTerms>: <account><volume>
+	imagesWith   = "f/" // <one of Image.traits>; an id is the key of a registered or a deregistered image
 )
 
 // FastLaunchTrait selects the images that have fast launch in [Store.ImagesWith].
@@ -75,10 +75,7 @@ func (s *Store) indexers() map[string]controlstore.Indexer {
 			if d.hasMirrorFault() {
 				all = entry(rest, activeTasks, VolumePrefix)
 			}
-			if d.Unprotected() {
-				all = append(all, entry(rest, unprotected, string(d.Redundancy()))...)
-			}
-			return all
+			return append(all, entry(rest, redundancies, d.redundancyTerms()...)...)
 		}),
 		ReservationPrefix: indexReservation,
 		CopyPrefix: func(id string, _ []byte) ([]controlstore.Entry, error) {

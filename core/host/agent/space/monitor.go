@@ -28,6 +28,7 @@ type Config struct {
 	Host    string
 	Disk    diskspace.Disk // its Dir holds the files of volumes and mirrors
 	Records Records
+	Probe   func() error // tests whether the disk takes writes; see WriteProbe
 	// Pause pauses the VM of an instance, and EndMirror disconnects the mirror of another host's volume.
 	Pause     func(ctx context.Context, instance string) error
 	EndMirror func(ctx context.Context, volume string) error
@@ -41,6 +42,10 @@ type Config struct {
 type Monitor struct {
 	cfg     Config
 	reports *controller.Controller[controller.Singleton]
+
+	// Only report uses these.
+	probing chan probeResult // nil unless a probe is under way
+	failed  bool
 
 	// Only the goroutine of watch uses these. They are empty while the disk has enough space.
 	volumes    map[string]*records.Volume // keyed by id; nil for a file that belongs to no volume
@@ -107,9 +112,15 @@ func (m *Monitor) Warnings() []string {
 }
 
 func (m *Monitor) report(ctx context.Context) error {
-	s, err := m.cfg.Disk.Space()
-	if err != nil {
-		return err
+	s, err := m.probe(ctx)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err != nil && !m.failed {
+		m.cfg.Logger.Error("the volume disk has failed; drain this host and replace the disk", "err", err)
+	}
+	if m.failed = err != nil; m.failed {
+		return m.cfg.Records.ReportDisk(ctx, m.cfg.Host, records.HostDisk{Full: true, Failed: true})
 	}
 	return m.cfg.Records.ReportDisk(ctx, m.cfg.Host, records.HostDisk{
 		SizeMiB: s.Size >> 20, FreeMiB: max(s.Above(diskspace.Shared), 0) >> 20, Full: s.Above(diskspace.Bulk) < 0,

@@ -74,6 +74,7 @@ func TestTheAccountThatFillsADiskIsStoppedBeforeTheOthers(t *testing.T) {
 		h.grow(t, "a-idle", 1<<20)
 		m := space.New(space.Config{
 			Host: "here", Records: h, Pause: h.stop, EndMirror: h.stop, Logger: slog.New(slog.DiscardHandler),
+			Probe:    func() error { return nil },
 			Released: func(instance string) { h.locked(func() { delete(h.stopped, instance) }) },
 			Disk: diskspace.Disk{Dir: h.dir, Measure: func() (free, size int64, err error) {
 				h.locked(func() { free = h.free })
@@ -123,5 +124,38 @@ func TestTheAccountThatFillsADiskIsStoppedBeforeTheOthers(t *testing.T) {
 				t.Errorf("%s the warnings are %q, want one only while writers are stopped", step.what, warnings)
 			}
 		}
+	})
+}
+
+func TestFailedDiskIsReportedUntilItWorksAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, hang := &host{dir: t.TempDir()}, make(chan struct{})
+		works := func() error { return space.WriteProbe(filepath.Join(h.dir, "probe")) }
+		probe := works
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go space.New(space.Config{
+			Records: h, Logger: slog.New(slog.DiscardHandler),
+			Disk: diskspace.Disk{Dir: h.dir, Measure: func() (int64, int64, error) { return diskSize, diskSize, nil }},
+			Probe: func() error {
+				var now func() error
+				h.locked(func() { now = probe })
+				return now()
+			},
+		}).Run(ctx)
+		expect := func(what string, failed bool, f func() error) {
+			h.locked(func() { probe = f })
+			time.Sleep(45 * time.Second)
+			h.locked(func() {
+				if h.reported.Failed != failed || h.reported.Full != failed {
+					t.Errorf("a disk that %s is reported as %+v", what, h.reported)
+				}
+			})
+		}
+		expect("takes no write", true, func() error { return space.WriteProbe(h.dir) })
+		expect("works again", false, works)
+		expect("hangs", true, func() error { <-hang; return nil })
+		close(hang)
+		expect("has recovered", false, works)
 	})
 }
