@@ -20,6 +20,9 @@ func (n *Node) Resume(ctx context.Context, store *datadir.Store) (err error) {
 	if err := n.resume(ctx, store); err != nil {
 		return err
 	}
+	if err := n.detectCopy(ctx); err != nil {
+		return err
+	}
 	return n.keyring.Start(ctx)
 }
 

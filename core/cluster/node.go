@@ -21,6 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/masterkey"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/core/s3/delivery"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobpool/remote"
@@ -226,11 +227,7 @@ func (n *Node) resume(ctx context.Context, store *datadir.Store) error {
 		!bytes.Equal(t.Authority, p.Authority()) {
 		return fmt.Errorf("join: %s belongs to another cluster than the token", n.cfg.Dir.Path())
 	}
-	if err := p.Resume(ctx, m.Seeds); err != nil {
-		return err
-	}
-	n.markOriginal()
-	return nil
+	return p.Resume(ctx, m.Seeds)
 }
 
 // OnConnect calls f as soon as the node listens for other nodes: at once on a cluster node, and with the first token on
@@ -387,7 +384,6 @@ func (n *Node) connect() (*membership.Node, error) {
 		ProtectedRows: []string{iam.RowPrefix, kms.RowPrefix, delivery.RowPrefix},
 		Shares:        n.cfg.Shares, HeartbeatRows: records.LeasePrefix, NewGuard: n.cfg.NewGuard,
 		OnBootstrap: func() error {
-			n.markOriginal()
 			defer n.store.ReplicateIdentity() // the other data directories must not start as a single server
 			return dir.SetMembership(&datadir.Membership{Address: n.address})
 		},
@@ -400,12 +396,24 @@ func (n *Node) connect() (*membership.Node, error) {
 	return p, err
 }
 
-// markOriginal marks the data directory so that copies of it can be detected. It logs errors instead of returning them,
-// because a node must start on a full disk.
-func (n *Node) markOriginal() {
-	if err := n.cfg.Dir.MarkOriginal(); err != nil {
+// detectCopy records in the metadata store that the data directories are copies, if they are. Only then does it mark
+// them anew, which erases the evidence.
+func (n *Node) detectCopy(ctx context.Context) error {
+	if !n.computeOnly && n.cfg.Dir.Cloned() {
+		var nodes []string
+		if p := n.Peer(); p != nil {
+			for _, m := range p.Roster().StorageNodes() {
+				nodes = append(nodes, m.ID)
+			}
+		}
+		if err := incarnation.MarkCloned(ctx, n.store.KV, n.ID(), nodes); err != nil {
+			return fmt.Errorf("record that the data directory is a copy: %w", err)
+		}
+	}
+	if err := n.cfg.Dir.MarkOriginal(); err != nil { // a node must start on a full disk
 		n.cfg.Logger.Warn("a copy of this data directory may be mistaken for the original", "err", err)
 	}
+	return nil
 }
 
 // RemoteDevice returns the device of another node, or nil for a device of this node.

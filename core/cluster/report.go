@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/cluster/health"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/index"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -41,6 +42,9 @@ func (s *Service) report() report {
 	r.Clock.Wall = time.Now().UTC()
 	if s.store.Clock() != nil {
 		r.Clock = s.store.Clock().Status()
+	}
+	if err := incarnation.Paused(s.store); err != nil {
+		r.Unconfirmed = err.Error()
 	}
 	r.HeldOrphans = c.OrphansHeld.Load()
 	r.Copies = health.Copies(s.node.store.Copies())

@@ -216,6 +216,7 @@ func TestCopiesThatShareABodyAreRestored(t *testing.T) {
 	testutil.MustGet(s.CLI("backup", place, "--keys", "clear"))(t)
 	testutil.MustGet(aureole(t, nil, "restore", place, "--unsigned", "--data", restored))(t)
 	restart(t, s, restored)
+	testutil.MustGet(s.CLI("admin", "confirm-original"))(t)
 	send("DELETE", "first", nil)
 	for range 3 {
 		testutil.MustGet(s.CLI("admin", "gc"))(t)

@@ -112,10 +112,10 @@ func TestColdClassInAnotherServer(t *testing.T) {
 	restart(t, s, restored...)
 	c = client(t, s)
 	wantObject(t, c, *bucket, *key, body)
-	wantText(t, statusOf(t, s).backupProblems(), "remote tiers are read-only")
+	wantText(t, fmt.Sprint(admin("cold unmap GLACIER")), "remote tiers are read-only")
 
 	empty(t, c, *bucket)
-	for _, line := range []string{"cold adopt", "cold forget-backups " + place, "cold unmap GLACIER"} {
+	for _, line := range []string{"confirm-original", "cold forget-backups " + place, "cold unmap GLACIER"} {
 		testutil.Must(t, admin(line))
 	}
 	awaitCold(t, s, 0)

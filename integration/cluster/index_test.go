@@ -396,6 +396,7 @@ func TestBackupsBetweenIndexes(t *testing.T) {
 		a.SetData(filepath.Join(t.TempDir(), "restored"))
 		a.cli("restore", backups)
 		testutil.Must(t, a.relaunchWith("").WaitReady())
+		a.cli("admin", "confirm-original")
 		var have int64
 		for n := range count.Load() {
 			switch r := do(t, a.target(), wire.Request{Method: "GET", Path: bucket(n) + "/key"}); {

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"net/netip"
 	"time"
 
 	"github.com/aureole-cloud/aureole/cmd/cloudtest"
@@ -19,10 +18,7 @@ func (operatorFeatures) Backups(a *actor) workload {
 	restore := func() {
 		clone := a.cloud.NewNode()
 		clone.SecretKey = a.account.SecretKey
-		// As the documentation demands, the clone is kept away from the original and from its paired region.
-		a.cloud.Network.Partition(func(from, to netip.Addr) bool {
-			return from == clone.Host.IP && to != a.cloud.Client.IP && to != a.tier.Host.IP
-		})
+		// The clone can reach the paired region and the remote tier, and must leave both alone.
 		_, err := a.at(clone).run("restore", destination)
 		a.require(dataStays, err)
 		a.require(dataStays, clone.Start())

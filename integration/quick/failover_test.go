@@ -45,26 +45,33 @@ func TestClusterFailsOverAndCatchesUp(t *testing.T) {
 	})
 }
 
+// replicatingPair starts two regions. A shared account replicates the bucket "source" to the bucket "replica".
+func replicatingPair(t *testing.T, cloud *cloudtest.Cloud) (_, _ *client, _ cloudtest.Account) {
+	east := cloud.Start(cloudtest.RegionFlags("us-east-1")...)
+	west := cloud.Start(cloudtest.RegionFlags("us-west-2")...)
+	account := east.CreateAccount("shared")
+	cloud.Pair([]*cloudtest.Node{east}, []*cloudtest.Node{west}, account.ID)
+	primary, secondary := &client{east.ClientOf(account), t, east}, &client{west.ClientOf(account), t, west}
+	role := primary.createRole("Service", "s3.amazonaws.com", "s3:*")
+	secondary.await(api("iam:ListRolePolicies", "RoleName=worker"), "member", "p")
+
+	const versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+	secondary.must(s3("PUT", "/replica",
+		"<CreateBucketConfiguration><LocationConstraint>us-west-2</LocationConstraint></CreateBucketConfiguration>"))
+	secondary.must(s3("PUT", "/replica?versioning", versioning))
+	primary.must(s3("PUT", "/source", ""))
+	primary.must(s3("PUT", "/source?versioning", versioning))
+	primary.must(s3("PUT", "/source?replication", `<ReplicationConfiguration><Role>`+role+`</Role>
+			<Rule><Status>Enabled</Status><Prefix/><Destination><Bucket>arn:aws:s3:::replica</Bucket></Destination></Rule>
+			</ReplicationConfiguration>`))
+	return primary, secondary, account
+}
+
 func TestSecondaryRegionCatchesUpAndOutlivesThePrimary(t *testing.T) {
 	t.Parallel()
 	cloudtest.Run(t, func(t *testing.T, cloud *cloudtest.Cloud) {
-		east := cloud.Start(cloudtest.RegionFlags("us-east-1")...)
-		west := cloud.Start(cloudtest.RegionFlags("us-west-2")...)
-		account := east.CreateAccount("shared")
-		cloud.Pair([]*cloudtest.Node{east}, []*cloudtest.Node{west}, account.ID)
-		primary, secondary := &client{east.ClientOf(account), t, east}, &client{west.ClientOf(account), t, west}
-		role := primary.createRole("Service", "s3.amazonaws.com", "s3:*")
-		secondary.await(api("iam:ListRolePolicies", "RoleName=worker"), "member", "p")
-
-		const versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
-		secondary.must(s3("PUT", "/replica",
-			"<CreateBucketConfiguration><LocationConstraint>us-west-2</LocationConstraint></CreateBucketConfiguration>"))
-		secondary.must(s3("PUT", "/replica?versioning", versioning))
-		primary.must(s3("PUT", "/source", ""))
-		primary.must(s3("PUT", "/source?versioning", versioning))
-		primary.must(s3("PUT", "/source?replication", `<ReplicationConfiguration><Role>`+role+`</Role>
-			<Rule><Status>Enabled</Status><Prefix/><Destination><Bucket>arn:aws:s3:::replica</Bucket></Destination></Rule>
-			</ReplicationConfiguration>`))
+		primary, secondary, _ := replicatingPair(t, cloud)
+		east, west := primary.node, secondary.node
 
 		cloud.Isolate(west)
 		primary.must(s3("PUT", "/source/key", "data"))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -39,10 +40,21 @@ func (s *Store) GuardClock(
 // Clock returns the result of GuardClock, or nil.
 func (s *Store) Clock() *clock.Guard { return s.clock.Load() }
 
+// PauseExpiration makes Time untrusted for a reason other than the clock. nil ends the pause.
+func (s *Store) PauseExpiration(why error) { s.pause.Store(&why) }
+
 // Time implements kv.TimeOf. A node without a guard, such as a compute-only node, never expires anything.
 func (s *Store) Time() kv.Time {
 	if g := s.Clock(); g != nil {
-		return g.Time()
+		t := g.Time()
+		if why := s.pause.Load(); why != nil && *why != nil {
+			if t.Untrusted == nil {
+				t.Untrusted, t.Earliest = *why, time.Time{}
+			} else {
+				t.Untrusted = fmt.Errorf("%w; also, the clock %w", *why, t.Untrusted)
+			}
+		}
+		return t
 	}
 	t := kv.TrustedTime(time.Now())
 	if !s.Standalone() {

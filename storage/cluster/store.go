@@ -43,6 +43,7 @@ type Store struct {
 
 	guard atomic.Pointer[Guard]
 	clock atomic.Pointer[clock.Guard]
+	pause atomic.Pointer[error] // see PauseExpiration
 
 	switching sync.RWMutex // commits to the local engine hold a read lock
 	engine    atomic.Pointer[replicated.Store]

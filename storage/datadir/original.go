@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -38,6 +39,28 @@ func (d *Dir) Copied() bool {
 	}
 	born, err := birthTime(name)
 	return err != nil || born != string(recorded)
+}
+
+// Cloned reports whether all of the server's directories are copies. Unlike Copied, it needs evidence: a disk that is
+// new or cannot be read does not count, and one original disk shows that the others were only replaced.
+func (d *Dir) Cloned() bool {
+	errCopied := errors.New("copied")
+	results := onEach(d.working(), 1, func(k *disk) error {
+		name := filepath.Join(k.path, originalFile)
+		recorded, err := os.ReadFile(name)
+		if err != nil {
+			return err
+		}
+		if len(recorded) == 0 { // see markCopied
+			return fs.ErrNotExist
+		}
+		born, err := birthTime(name)
+		if err == nil && born != string(recorded) {
+			return errCopied
+		}
+		return err
+	})
+	return slices.Contains(results, errCopied) && !slices.Contains(results, nil)
 }
 
 // MarkOriginal makes Copied false for this directory, and true for its copies. An earlier copy is detected even if it

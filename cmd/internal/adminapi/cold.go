@@ -36,10 +36,6 @@ func (h *handler) mapClass(r *http.Request) (any, error) {
 	return h.remoteTiers(r)
 }
 
-func (h *handler) adoptRemoteTiers(r *http.Request) (any, error) {
-	return nil, h.Objects.Cold.Adopt(r.Context())
-}
-
 func (h *handler) forgetBackups(r *http.Request) (any, error) {
 	// The parameter "place" names a backup destination.
 	return nil, h.Objects.Cold.Unpin(r.Context(), r.URL.Query().Get("place"))
@@ -70,11 +66,6 @@ func (c *Client) RemoteTiers(ctx context.Context) (s cold.Status, err error) {
 // MapStorageClass tiers the objects of a storage class to a target, or to none if target is "".
 func (c *Client) MapStorageClass(ctx context.Context, class, target string) (s cold.Status, err error) {
 	return s, c.call(ctx, http.MethodPut, "cold/classes/"+url.PathEscape(class), coldClass{target}, &s)
-}
-
-// AdoptRemoteTiers lets a restored server write to its remote tiers.
-func (c *Client) AdoptRemoteTiers(ctx context.Context) error {
-	return c.call(ctx, http.MethodPost, "cold/adopt", nil, nil)
 }
 
 // ForgetBackups lets the server delete the remote tier data that only the backups at one destination still need.

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/storage/clock"
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
@@ -50,4 +51,25 @@ func explainPausedDeletion(err error) error {
 // ReleaseOrphans lets the node delete the orphaned object data (data without metadata) that it has retained.
 func (c *Client) ReleaseOrphans(ctx context.Context) (r ReleasedOrphans, err error) {
 	return r, c.call(ctx, http.MethodPost, "orphans/release", nil, &r)
+}
+
+// Confirmation is the response of ConfirmOriginal.
+type Confirmation struct {
+	WasUnconfirmed bool `json:"wasUnconfirmed"`
+}
+
+func (h *handler) confirmOriginal(r *http.Request) (any, error) {
+	if err := h.Node.RequireStore("confirm the original"); err != nil {
+		return nil, err
+	}
+	changed, err := incarnation.Confirm(r.Context(), h.Store)
+	if err != nil {
+		return nil, err
+	}
+	return Confirmation{changed}, h.Store.CatchUp(r.Context())
+}
+
+// ConfirmOriginal lets a restored, cloned or rolled-back region act as the original.
+func (c *Client) ConfirmOriginal(ctx context.Context) (r Confirmation, err error) {
+	return r, c.call(ctx, http.MethodPost, "original/confirm", nil, &r)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 )
 
 // TaskResult is the result of a task.
@@ -100,6 +101,9 @@ func (h *handler) countTask(ctx context.Context, name string) (map[string]int64,
 		}, explainPausedDeletion(err)
 	}
 	// The remaining task is "lifecycle". With a wrong clock, it could expire objects early.
+	if err := incarnation.Paused(h.Store); err != nil {
+		return nil, errs.New(errs.Conflict, "", "lifecycle rules are paused: %v", err)
+	}
 	if doubt := h.Store.Time().Untrusted; doubt != nil {
 		return nil, errs.New(errs.Conflict, "", "lifecycle rules are paused: the clock %v; see aureole status", doubt)
 	}

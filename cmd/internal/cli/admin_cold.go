@@ -25,15 +25,7 @@ func (p *program) adminCold() *cobra.Command {
 When no storage class maps to a remote tier, its object data moves back to this server, which must have
 enough free space. The remote tier keeps a copy while a backup or COMPLIANCE retention needs it. After
 that you can delete the target.`
-	adopt := p.call("adopt", "Allow a restored server to write to and delete from its remote tiers", 0, "",
-		func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) {
-			return nil, cl.AdoptRemoteTiers(ctx)
-		})
-	adopt.Long = `Allow a restored server to write to and delete from its remote tiers.
-
-Do this only if the original server is permanently gone. Otherwise each server would delete object data
-that the other needs.`
-	c.AddCommand(unmap, adopt,
+	c.AddCommand(unmap,
 		p.call("map CLASS TARGET", "Tier a storage class's existing and future object data to a target", 2,
 			"CLASS TARGET", func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 				if a[1] == "" {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/cluster/backups"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -84,6 +85,8 @@ from early builds have no signature, and need --unsigned.`,
 			bytesText(m.Bytes))
 		fmt.Fprintln(p.out,
 			"Backups do not include settings. Configure the server again, for example with --require-mfa.")
+		fmt.Fprintln(p.out, "Replication, backups and expiration stay paused until you run "+
+			"aureole admin confirm-original. Do not run that after a test restore.")
 		// Neither a passphrase nor a node key was given.
 		if !o.IsSet() {
 			fmt.Fprintln(p.out, notAuthenticated)
@@ -93,5 +96,20 @@ from early builds have no signature, and need --unsigned.`,
 		}
 		return nil
 	}
+	return c
+}
+
+func (p *program) confirmOriginal() *cobra.Command {
+	c := p.call("confirm-original", "Let a restored, cloned or rolled-back server act as the original", 0, "",
+		func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) {
+			return cl.ConfirmOriginal(ctx)
+		})
+	c.Long = `Let a restored, cloned or rolled-back server act as the original.
+
+This resumes replication, backups, expiration, and changes to remote tiers and Ceph, in the whole region.
+Do it only if the original is permanently gone. Otherwise each server would delete data that the other needs.
+
+In a region pair, first run "aureole region home" for each shared account in the other region. Otherwise
+this server's older users and access keys replace the current ones there.`
 	return c
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/cluster/backups"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/storage/clock"
 )
 
@@ -62,6 +64,28 @@ func (s *Server) guardClock(ctx context.Context) error {
 		s.background("checks of the clock", g.Run)
 	}
 	return err
+}
+
+// guardCopy pauses expiration and replication while the region is an unconfirmed copy. It must run before any component
+// that does either is opened.
+func (s *Server) guardCopy(ctx context.Context) error {
+	if s.node.ComputeOnly() {
+		return nil
+	}
+	if err := backups.ConvertSuspensions(ctx, s.store); err != nil {
+		return err
+	}
+	if err := incarnation.KeepName(ctx, s.store, s.cfg.Region); errors.Is(err, incarnation.ErrRenamed) {
+		return err
+	} else if err != nil { // a server must start on a full disk
+		s.log.Warn("cannot record the region's name", "err", err)
+	}
+	watch := incarnation.Watch(s.store, s.dir.ID(), s.log, s.store.PauseExpiration)
+	if err := watch.Start(ctx); err != nil {
+		return err
+	}
+	s.background("copy detection", watch.Run)
+	return nil
 }
 
 func (s *Server) openCluster(ctx context.Context) error {

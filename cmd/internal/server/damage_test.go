@@ -239,7 +239,8 @@ func collect(t *testing.T, dir string) {
 	defer cancel()
 	cl := adminapi.NewClient(func(ctx context.Context) (net.Conn, error) { return datadir.DialAdmin(ctx, dir) })
 	defer cl.Close()
-	_, _ = cl.RunTask(ctx, "gc") // the damage may make it fail
+	_, _ = cl.ConfirmOriginal(ctx) // a copied directory would keep its orphans anyway
+	_, _ = cl.RunTask(ctx, "gc")   // the damage may make it fail
 }
 
 // copyDirectory copies files and directories, and leaves out sockets.

@@ -138,7 +138,7 @@ func (s *Server) open(ctx context.Context) error {
 	}
 	defer s.refuseClients(ctx)() // not earlier: a new node gets its certificate authority from the cluster
 	if err := runSteps(ctx,
-		s.openStore, s.resumeNode, s.certifyHost, s.openGuestEndpoint, s.guardClock, s.openIndex,
+		s.openStore, s.resumeNode, s.certifyHost, s.openGuestEndpoint, s.guardClock, s.guardCopy, s.openIndex,
 		s.openQuotas, s.openMeters, s.watchClosedAccounts, s.openGate, s.watchRegionPair, s.openIAM, s.openRegions,
 		s.openKeys, s.openTargets, s.openSeries, s.openMessages, s.openDevices, s.openObjects, s.openRepair,
 		s.openLogGroups, s.openNetwork, s.openZones, s.startSecretSweeper,

@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/base/compat"
 	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/core/s3/delivery"
 	"github.com/aureole-cloud/aureole/core/s3/inventory"
 	"github.com/aureole-cloud/aureole/core/s3/object"
@@ -191,6 +192,9 @@ func (s *Server) openRepair(ctx context.Context) (err error) {
 func (s *Server) checkOrphanRemoval() error {
 	if failure := s.index.Status().Failure; failure != "" {
 		return errors.New(failure)
+	}
+	if err := incarnation.Paused(s.store); err != nil {
+		return err
 	}
 	if doubt := s.store.Time().Untrusted; doubt != nil {
 		return fmt.Errorf("the clock %w", doubt)

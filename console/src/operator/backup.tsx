@@ -8,7 +8,7 @@ const scheduleCommand = 'aureole backup schedule DESTINATION --passphrase-file F
 
 function describe(schedule: Backups['schedule']) {
   if (!schedule) return 'Not configured';
-  if (schedule.suspended) return 'Suspended, because this server was restored';
+  if (schedule.suspended) return 'Suspended, because this server is an unconfirmed copy';
   return `Every ${duration(schedule.every / 1e9)}, keeping the latest ${schedule.keep}`;
 }
 

@@ -4,8 +4,7 @@
 //
 //   - Scheduled backups are fully encrypted.
 //   - A complete backup is pruned only after a newer one is complete, so failed runs cannot remove the last good one.
-//   - A restored server suspends its schedule until the operator sets it again, because the original server may still
-//     be using the same backup destination.
+//   - An unconfirmed copy takes no backups, because the original server may still use the same backup destination.
 //
 // The package needs the control shard and snapshots. It must not depend on the backup format.
 package backups
@@ -24,6 +23,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/cold"
@@ -129,16 +129,32 @@ func update(ctx context.Context, store kv.Store, change func(*state)) error {
 // PrepareCopy adjusts a metadata store that was restored from m, so that the restored server does not modify anything
 // that the original server may still use.
 func PrepareCopy(ctx context.Context, store kv.Store, m *backup.Manifest, from Destination) error {
-	// Make the remote storage tiers read-only.
-	if err := cold.Suspend(ctx, store); err != nil {
+	if err := incarnation.MarkRestored(ctx, store); err != nil {
 		return err
 	}
 	return update(ctx, store, func(s *state) {
 		if m.Complete() {
 			s.Last = &Backup{ID: m.ID(), Time: m.Created, Destination: from.String()}
 		}
+	})
+}
+
+// ConvertSuspensions makes a server that an older build has restored, and that still waits for the operator, an
+// unconfirmed copy.
+func ConvertSuspensions(ctx context.Context, store kv.Store) error {
+	ctx = kv.WithReserve(ctx, kv.ReserveAll)
+	if err := cold.ConvertSuspension(ctx, store); err != nil {
+		return err
+	}
+	if s, err := load(ctx, store); err != nil || s.Schedule == nil || !s.Schedule.Suspended {
+		return err
+	}
+	if err := incarnation.MarkRestored(ctx, store); err != nil {
+		return err
+	}
+	return update(ctx, store, func(s *state) {
 		if s.Schedule != nil {
-			s.Schedule.Suspended = true
+			s.Schedule.Suspended = false
 		}
 	})
 }
@@ -152,3 +168,11 @@ func References(ctx context.Context, view kv.View, visit func(blobref.Ref, strin
 
 // refused wraps err as an invalid request by the operator.
 func refused(err error) error { return errs.New(errs.Invalid, "", "%v", err) }
+
+// checkOriginal returns an error in an unconfirmed copy.
+func (s *Service) checkOriginal() error {
+	if err := incarnation.Paused(s.cfg.Store); err != nil {
+		return errs.New(errs.Conflict, "", "backups are paused: %v", err)
+	}
+	return nil
+}

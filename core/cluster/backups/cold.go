@@ -16,6 +16,9 @@ import (
 // Snapshot takes a snapshot for a backup to a destination. The snapshot exists until release is called. The tiered data
 // that it refers to is kept until the destination has only newer backups.
 func (s *Service) Snapshot(ctx context.Context, place string) (taken recovery.Snapshot, release func(), _ error) {
+	if err := s.checkOriginal(); err != nil {
+		return recovery.Snapshot{}, nil, err
+	}
 	epoch, err := s.cfg.Objects.Cold.Pin(ctx, place, func() (err error) {
 		taken, release, err = s.cfg.Snapshots.Take(ctx)
 		return err

@@ -26,8 +26,11 @@ func (s *Service) Run(ctx context.Context) {
 
 func (s *Service) reconcile(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
 	st, err := load(ctx, s.cfg.Store)
-	if err != nil || st.Schedule == nil || st.Schedule.Suspended {
+	if err != nil || st.Schedule == nil {
 		return controller.Result{}, err
+	}
+	if s.checkOriginal() != nil {
+		return controller.Result{AgainAfter: 5 * time.Second}, nil
 	}
 	if wait := st.Schedule.wait(time.Now()); wait > 0 {
 		return controller.Result{AgainAfter: min(wait, time.Minute)}, nil // the clock may jump
@@ -36,7 +39,7 @@ func (s *Service) reconcile(ctx context.Context, _ controller.Singleton) (contro
 	// Cancel the run if the operator replaces or deletes the schedule. A failed read does not cancel it.
 	failure := controller.While(ctx, func(ctx context.Context) (bool, error) {
 		now, err := load(ctx, s.cfg.Store)
-		return err != nil || r.belongsTo(now), nil
+		return s.checkOriginal() == nil && (err != nil || r.belongsTo(now)), nil
 	}, func(ctx context.Context) error { return r.perform(ctx, st) })
 	if ctx.Err() != nil {
 		return controller.Result{}, ctx.Err()

@@ -45,7 +45,7 @@ type Schedule struct {
 	Policy
 	Destination string    `json:"place"`
 	Set         time.Time `json:"set"`                 // when the schedule was set; also serves as its ID
-	Suspended   bool      `json:"suspended,omitempty"` // see PrepareCopy
+	Suspended   bool      `json:"suspended,omitempty"` // set by Status in an unconfirmed copy
 
 	LastSnapshot time.Time `json:"made,omitzero"`   // snapshot time of the last backup, complete or not
 	Failed       time.Time `json:"failed,omitzero"` // the end of the last run, if that has failed
@@ -77,6 +77,9 @@ func (c *Schedule) wait(now time.Time) (wait time.Duration) {
 // SetSchedule replaces the schedule. The destination must be empty, or encrypted with the passphrase. The first backup
 // begins at once.
 func (s *Service) SetSchedule(ctx context.Context, place Destination, p Policy) error {
+	if err := s.checkOriginal(); err != nil {
+		return err
+	}
 	if err := p.validate(); err != nil {
 		return refused(err)
 	}

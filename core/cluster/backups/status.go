@@ -29,6 +29,9 @@ func (s *Service) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
+	if st.Schedule != nil {
+		st.Schedule.Suspended = s.checkOriginal() != nil
+	}
 	return st.Status, nil
 }
 
@@ -44,31 +47,20 @@ func (s *Service) Record(ctx context.Context, b Backup) error {
 	return update(ctx, s.cfg.Store, func(st *state) { st.Last = &b })
 }
 
-// Problems returns problems with scheduled backups and outstanding steps after a restore, each with its remedy. Having
-// no schedule is not a problem.
+// Problems returns problems with scheduled backups, each with its remedy. Having no schedule is not a problem.
 func (s *Service) Problems(ctx context.Context) ([]string, error) {
 	status, err := s.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all := status.problems(time.Now())
-	suspended, err := s.cfg.Objects.Cold.Suspended(ctx)
-	if suspended {
-		all = append(all, "this server was restored, so its remote tiers are read-only: if the original server is "+
-			"gone, run aureole admin cold adopt")
-	}
-	return all, err
+	return status.problems(time.Now()), nil
 }
 
 func (s Status) problems(now time.Time) (all []string) {
 	c := s.Schedule
 	switch {
-	case c == nil:
+	case c == nil, c.Suspended: // an unconfirmed copy is a problem of its own
 		return nil
-	case c.Suspended:
-		return []string{"this server was restored, so its backups to " + c.Destination +
-			" are paused: if the original " +
-			"server is gone, run aureole backup schedule again; otherwise run aureole backup unschedule"}
 	case c.Failure != "":
 		all = append(all, fmt.Sprintf("the scheduled backup to %s has failed, and will be retried: %s", c.Destination,
 			c.Failure))

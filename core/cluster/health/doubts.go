@@ -26,6 +26,16 @@ func (a *assessment) pausedDeletions() {
 	}
 }
 
+// unconfirmedCopy reports the state once, since all storage nodes share it.
+func (a *assessment) unconfirmedCopy() {
+	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
+		if why := a.Reports[id].Unconfirmed; why != "" {
+			a.add(KindCopy, "", "replication, backups, expiration and changes to external storage are paused: %s", why)
+			return
+		}
+	}
+}
+
 // clock reports clock skew. A node becomes unready only if the other nodes' clocks outvote its own, so that the region
 // stays available.
 func (a *assessment) clock(id, where string) {

@@ -72,6 +72,9 @@ type Report struct {
 	Index  index.Status `json:"index,omitzero"`
 	Clock  clock.Status `json:"clock,omitzero"` // a compute-only node sets only Wall
 
+	// Unconfirmed is the reason and the remedy if the region is an unconfirmed copy.
+	Unconfirmed string `json:"unconfirmed,omitempty"`
+
 	Symptoms []Symptom `json:"symptoms,omitempty"`
 
 	// MayBootstrap means that the node's settings would let it create a new region if its directory were empty.
@@ -130,6 +133,7 @@ const (
 	KindAudit       Kind = "audit"        // audit log delivery is failing
 	KindBackup      Kind = "backup"       // a scheduled backup has failed, is overdue or is damaged
 	KindClock       Kind = "clock"        // the clock is untrusted, so expiration is paused
+	KindCopy        Kind = "copy"         // the region is an unconfirmed copy
 	KindIndex       Kind = "index"        // a node cannot use the external index
 	KindRequests    Kind = "requests"     // requests fail or hang with an internal error
 	KindJob         Kind = "job"          // background work keeps failing
@@ -143,7 +147,7 @@ func Kinds() []Kind {
 	return []Kind{
 		KindProcess, KindUnreachable, KindBehind, KindStore, KindFull, KindNearlyFull, KindMajority, KindLeader,
 		KindDevice, KindWriteQuorum, KindReplicas, KindLoss, KindDraining, KindAudit, KindClock, KindIndex, KindOther,
-		KindRequests, KindJob, KindQueue, KindInstance, KindBackup,
+		KindRequests, KindJob, KindQueue, KindInstance, KindBackup, KindCopy,
 	}
 }
 
@@ -210,6 +214,7 @@ func Assess(o Observation) Verdict {
 	a.copies()
 	a.conversion()
 	a.indexes()
+	a.unconfirmedCopy()
 	a.pausedDeletions()
 	a.scrubs()
 	a.audits()

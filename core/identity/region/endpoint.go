@@ -15,6 +15,7 @@ import (
 	"unicode"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
@@ -118,6 +119,9 @@ type failure struct {
 func (s *Service) call(ctx context.Context, to *Site, c call) (_ io.ReadCloser, err error) {
 	if to == nil || c.account != "" && !s.currentState().shares(c.account) {
 		return nil, unavailable(errNotShared)
+	}
+	if err := incarnation.Paused(s.cfg.State.store); err != nil {
+		return nil, unavailable(err)
 	}
 	t := s.link.begin(ctx, c.account)
 	response, err := t.send(to, c)

@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/budget"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -141,6 +142,9 @@ func (s *Service) watch(ctx context.Context, seen *[3]kv.Index, add func(string)
 	now := s.currentState()
 	if now.Peer == nil {
 		return controller.Result{}, nil
+	}
+	if incarnation.Paused(s.cfg.State.store) != nil { // the status reports this by itself
+		return controller.Result{AgainAfter: heartbeatInterval}, nil
 	}
 	beat, err := s.heartbeat(ctx)
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 )
 
 // maxServed limits the total size of the JSON requests that a node handles concurrently. Each call counts as at least
@@ -84,6 +85,8 @@ func (s *Service) admit(w http.ResponseWriter, r *http.Request) {
 		refuse(w, "the other region does not support this call; run the same version of Aureole in both regions")
 	case !now.isPeer(keyOf(r.TLS)) && r.URL.Path != protocol+pairCall.Name:
 		refuse(w, "the pair was cut")
+	case incarnation.Paused(s.cfg.State.store) != nil:
+		refuse(w, "the region is an unconfirmed copy; see aureole status there")
 	case h.control:
 		s.perform(w, r, h, "")
 	case !now.shares(account):

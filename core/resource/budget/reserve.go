@@ -52,7 +52,8 @@ func reserveFor(action string) kv.Reserve {
 		"ScheduleKeyDeletion", "SetAccountClosed", "SignOut", "UpdateAccessKey", "UpdateLoginProfile",
 		"UpdateSSHPublicKey", "UpdateServiceSpecificCredential", "UpdateSigningCertificate",
 		// With these the operator adds or frees space.
-		"AddDevice", "ChangeDevice", "ChangeNode", "ConfirmClock", "ForgetBackups", "ReplaceDevice", "SetRingMovement":
+		"AddDevice", "ChangeDevice", "ChangeNode", "ConfirmClock", "ConfirmOriginal", "ForgetBackups",
+		"ReplaceDevice", "SetRingMovement":
 		return kv.ReserveAll
 	}
 	if slices.ContainsFunc(removalVerbs[:], func(verb string) bool { return strings.HasPrefix(action, verb) }) {

@@ -30,6 +30,7 @@ const row = "cluster.incarnation"
 var ErrUnconfirmed = errors.New("this server is an unconfirmed copy")
 
 type state struct {
+	Region string `json:"region,omitempty"` // see KeepName
 	// Reason is the evidence that the region is a copy. It is empty in the original.
 	Reason string `json:"reason,omitempty"`
 	// Vouchers are the nodes that may still show that only a part of the cluster was copied; see MarkCloned.

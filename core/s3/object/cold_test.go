@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/cold"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -241,11 +242,11 @@ func TestBackupsKeepOnlyTheColdBodiesOfTheirTime(t *testing.T) {
 		testutil.Must(t, w.Cold.Advance(ctx, "/mnt", second))
 		w.wantBlobs(0, 2, 0)
 
-		testutil.Must(t, cold.Suspend(ctx, w.store))
+		testutil.Must(t, incarnation.MarkRestored(ctx, w.store))
 		testutil.Must(t, w.Cold.Unpin(ctx, "/mnt"))
 		w.putCold("k", body(1, 50<<10), object.Encryption{})
 		w.wantBlobs(1, 2, 0)
-		testutil.Must(t, w.Cold.Adopt(ctx))
+		testutil.MustGet(incarnation.Confirm(ctx, w.store))(t)
 		w.wantBlobs(0, 1, 0)
 	})
 }

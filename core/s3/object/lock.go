@@ -182,7 +182,7 @@ func (tx *keyTx) checkBypassRetention(r Retention) error {
 	if r.Mode != LockGovernance || tx.bypass == nil {
 		if tx.now.Untrusted != nil && r.Until.Before(tx.now.Latest) {
 			return errs.New(errs.Denied, AccessDenied, "Access Denied because object protected by object lock. "+
-				"Retention periods do not expire while the server detects clock skew.")
+				"Retention periods do not expire while the server detects clock skew or is an unconfirmed copy.")
 		}
 		return protected()
 	}

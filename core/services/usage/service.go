@@ -34,6 +34,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/closure"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/s3/object"
@@ -153,6 +154,9 @@ func (s *Service) Refresh(ctx context.Context) {
 
 // Rewind calls [ledger.Ledger.Rewind], if the clock is trusted.
 func (s *Service) Rewind(ctx context.Context) error {
+	if err := incarnation.Paused(s.Ledger.Store); err != nil {
+		return errs.New(errs.Conflict, "", "%v", err)
+	}
 	if doubt := kv.TimeOf(s.Ledger.Store).Untrusted; doubt != nil {
 		return errs.New(errs.Conflict, "", "the clock %v", doubt)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/core/s3/object/storageclass"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -35,9 +36,8 @@ func (s *Service) Map(ctx context.Context, class, target string) error {
 	if err != nil {
 		return err
 	}
-	if all.Suspended {
-		return errs.New(errs.Conflict, "",
-			"this server was restored, so its remote tiers are read-only; see aureole admin cold adopt --help")
+	if err := incarnation.Paused(s.cfg.Store); err != nil {
+		return errs.New(errs.Conflict, "", "remote tiers are read-only: %v", err)
 	}
 	var probed *store
 	if target != "" {
@@ -193,12 +193,15 @@ func (s *Service) Remove(ctx context.Context, target string) error {
 		if removed = all.ofTarget(target); removed == nil {
 			return nil
 		}
+		if err := incarnation.Paused(s.cfg.Store); err != nil {
+			return errs.New(errs.Conflict, "", "remote tiers are read-only: %v", err)
+		}
 		// A move increments the tier's object counter before it rechecks the class mapping. So either this check sees
 		// the move, or the move sees that the tier is unmapped.
 		switch bodies, err := s.sum(ctx, rowKey(tagBodies, []byte(target))); {
 		case err != nil:
 			return err
-		case bodies > 0 || len(removed.Classes) > 0 || all.Suspended:
+		case bodies > 0 || len(removed.Classes) > 0:
 			return errs.New(errs.Conflict, "", "the target is a remote tier with %d storage classes and the data of "+
 				"%d objects; see aureole admin cold unmap --help", len(removed.Classes), bodies)
 		}

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -93,23 +94,15 @@ func (s *Service) Unpin(ctx context.Context, place string) error {
 	})
 }
 
-// Suspend makes remote tiers read-only for a restored server, because the original server may still use them.
-func Suspend(ctx context.Context, restored kv.Store) error {
-	return update(ctx, restored, func(all *settings) error {
-		all.Suspended = len(all.Stores) > 0
-		return nil
-	})
-}
-
-// Suspended reports whether the server waits for Adopt.
-func (s *Service) Suspended(ctx context.Context) (bool, error) {
-	all, err := s.settings(ctx)
-	return err == nil && all.Suspended, err
-}
-
-// Adopt undoes Suspend.
-func (s *Service) Adopt(ctx context.Context) error {
-	return update(ctx, s.cfg.Store, func(all *settings) error {
+// ConvertSuspension makes a server whose tiers an older build has suspended after a restore an unconfirmed copy.
+func ConvertSuspension(ctx context.Context, db kv.Store) error {
+	if all, err := (&Service{cfg: Config{Store: db}}).settings(ctx); err != nil || !all.Suspended {
+		return err
+	}
+	if err := incarnation.MarkRestored(ctx, db); err != nil {
+		return err
+	}
+	return update(ctx, db, func(all *settings) error {
 		all.Suspended = false
 		return nil
 	})

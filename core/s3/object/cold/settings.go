@@ -25,7 +25,7 @@ type store struct {
 // settings is the only row of this package in the control shard.
 type settings struct {
 	Stores    []*store
-	Suspended bool // see Suspend
+	Suspended bool // see ConvertSuspension
 	Epoch     int64
 	Pins      map[string]pin // keyed by backup destination
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -14,7 +15,7 @@ import (
 type Status struct {
 	Stores    []StoreStatus `json:"stores"`
 	Busy      bool          `json:"busy"`      // some versions are waiting for a move or a lock update
-	Suspended bool          `json:"suspended"` // the tiers are read-only after a restore; see Suspend
+	Suspended bool          `json:"suspended"` // the tiers are read-only in an unconfirmed copy
 	Backups   []string      `json:"backups"`   // backup destinations for which deleted tiered data is retained
 }
 
@@ -34,7 +35,8 @@ func (s *Service) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	status := Status{Stores: []StoreStatus{}, Suspended: all.Suspended, Backups: slices.Sorted(maps.Keys(all.Pins))}
+	status := Status{Stores: []StoreStatus{}, Backups: slices.Sorted(maps.Keys(all.Pins))}
+	status.Suspended = incarnation.Paused(s.cfg.Store) != nil
 	if len(all.Stores) == 0 {
 		return status, nil
 	}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -44,7 +45,12 @@ func (s *Service) Run(ctx context.Context) {
 
 // assigned returns the shards in which this node has to look for work.
 func (s *Service) assigned(ctx context.Context) ([]kv.Shard, error) {
-	if all, err := s.settings(ctx); err != nil || len(all.Stores) == 0 || all.Suspended {
+	if all, err := s.settings(ctx); err != nil || len(all.Stores) == 0 {
+		return nil, err
+	}
+	if err := incarnation.Check(ctx, s.cfg.Store); errors.Is(err, incarnation.ErrUnconfirmed) {
+		return nil, nil
+	} else if err != nil {
 		return nil, err
 	}
 	return kv.Assigned(ctx, s.cfg.Store)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -178,6 +179,10 @@ func (w *Worker) findQueues(ctx context.Context, c, replicas *controller.Control
 // read again.
 func (w *Worker) addQueues(ctx context.Context, add func(shardQueue)) error {
 	store := w.outbox.store
+	if incarnation.Paused(store) != nil {
+		w.assign(ctx, nil)
+		return nil
+	}
 	shards, err := kv.Assigned(ctx, store)
 	w.assign(ctx, shards) // none after an error: the shards of a node that is cut off go to other nodes
 	if err != nil {
