@@ -281,15 +281,18 @@ func encodeModification(v *records.Volume) model.VolumeModification {
 	// m holds the settings before the modification; v already has the target ones.
 	m := &v.Modification
 	out := model.VolumeModification{
-		VolumeId: new(v.ID), ModificationState: new("completed"), Progress: new(int64(100)),
+		VolumeId: new(v.ID), ModificationState: new(v.ModificationState()), Progress: new(int64(100)),
 		StartTime: timeOrNil(m.Started), EndTime: timeOrNil(m.Ended), OriginalSize: new(m.SizeGiB),
 		OriginalVolumeType: new(m.Type), OriginalIops: countOrNil(m.IOPS), OriginalThroughput: countOrNil(m.Throughput),
 		TargetSize: new(v.SizeGiB), TargetVolumeType: new(v.Type), TargetIops: countOrNil(v.IOPS),
 		TargetThroughput: countOrNil(v.Throughput), OriginalMultiAttachEnabled: new(v.MultiAttach),
 		TargetMultiAttachEnabled: new(v.MultiAttach),
 	}
-	if v.Modifying() {
-		out.ModificationState, out.Progress = new("modifying"), new(int64(0))
+	switch v.ModificationState() {
+	case "modifying", "optimizing":
+		out.Progress, out.EndTime = new(int64(v.Change.Percent)), nil
+	case "failed":
+		out.Progress, out.StatusMessage = new(int64(0)), new(m.Error)
 	}
 	return out
 }

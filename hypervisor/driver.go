@@ -139,6 +139,17 @@ type Driver interface {
 	// the layer is frozen. progress is called periodically with the percentage. If ctx is done first, the copying
 	// continues until another call changes the disk.
 	PullDisk(ctx context.Context, name, serial string, rate int, progress func(percent int)) error
+	// CopyDisk begins to copy a disk of a VM that is on, including later writes, to an existing empty disk with the same
+	// serial and size. It returns when little is left. The copying continues until PivotDisk or EndCopy, also after an
+	// error. progress is called periodically with the percentage.
+	CopyDisk(ctx context.Context, name string, to *Disk, progress func(percent int)) error
+	// PivotDisk completes CopyDisk and switches the VM to the copy, which is durable only after FlushDisk. The disk
+	// keeps its cache mode and its reaction to I/O errors until the next Define.
+	PivotDisk(ctx context.Context, name, serial string) error
+	// EndCopy cancels CopyDisk, or waits for a pivot that has begun. Afterwards Disks tells which data the VM uses.
+	EndCopy(ctx context.Context, name, serial string) error
+	// FlushDisk makes all that was written to a disk of a paused VM durable.
+	FlushDisk(ctx context.Context, name, serial string) error
 	// ForgetKey removes from the hypervisor the key of a disk that no VM uses any more. It is not an error if the
 	// hypervisor has no such key.
 	ForgetKey(ctx context.Context, serial string) error
@@ -325,3 +336,6 @@ type DiskStats struct {
 	ReadBytes, WriteBytes uint64
 	ReadTime, WriteTime   time.Duration // total time of all requests together
 }
+
+// ErrOutrun means that a guest writes to a disk faster than CopyDisk copies it.
+var ErrOutrun = errors.New("hypervisor: the guest writes faster than its disk is copied")

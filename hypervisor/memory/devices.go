@@ -158,6 +158,20 @@ func (d *Driver) PullDisk(ctx context.Context, name, serial string, _ int, _ fun
 	})
 }
 
+// CopyDisk implements hypervisor.Driver. The driver has no data to copy.
+func (d *Driver) CopyDisk(context.Context, string, *hypervisor.Disk, func(percent int)) error {
+	return hypervisor.ErrUnsupported
+}
+
+// PivotDisk implements hypervisor.Driver.
+func (d *Driver) PivotDisk(context.Context, string, string) error { return hypervisor.ErrUnsupported }
+
+// EndCopy implements hypervisor.Driver. There is never a copy to end.
+func (d *Driver) EndCopy(context.Context, string, string) error { return nil }
+
+// FlushDisk implements hypervisor.Driver.
+func (d *Driver) FlushDisk(context.Context, string, string) error { return hypervisor.ErrUnsupported }
+
 // ForgetKey implements hypervisor.Driver. The driver keeps no keys.
 func (d *Driver) ForgetKey(ctx context.Context, _ string) error { return ctx.Err() }
 

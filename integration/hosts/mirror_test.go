@@ -61,9 +61,6 @@ func TestMirroredVolumesStayIdentical(t *testing.T) {
 	})
 	wantRefusal(t, err, "InvalidParameterValue")
 	v := g.newVolume(t, ec2.CreateVolumeInput{Encrypted: new(true), TagSpecifications: mirrorTag("true")})
-	_, err = r.ec2.CreateTags(t.Context(),
-		&ec2.CreateTagsInput{Resources: []string{v.id}, Tags: mirrorTag("false")[0].Tags})
-	wantRefusal(t, err, "cannot be removed")
 	g.dial(t)
 	v.attach(t, g, "/dev/sdf")
 	awaitText(t, inSync, v.status)

@@ -186,6 +186,8 @@ func (r *region) prepare(t testing.TB) {
 	r.image, err = importTiny(slices.Concat(r.stores, r.hosts)[0].Server) // a compute-only node cannot
 	testutil.Must(t, err)
 	r.allowSSH(t)
+	// The tests ask for each mirror that they need, and cover volumes without one too.
+	testutil.MustGet(slices.Concat(r.stores, r.hosts)[0].CLI("admin", "volume", "map", "default", "local"))(t)
 }
 
 // addStores starts nodes that run no instances. Hosts that are added later are compute-only.

@@ -84,6 +84,36 @@ func chooseBackend(tx *records.Tx, d *records.Volume, tagged tags.Set) error {
 	return checkCapacity(tx, backend)
 }
 
+// followType schedules the move of a modified volume to the backend of its type.
+func followType(tx *records.Tx, d *records.Volume) error {
+	tagged, err := tags.Of(tx.View, d.Account, d.ID)
+	if err != nil {
+		return err
+	}
+	to, err := backendFor(tx, d, tagged)
+	if err != nil || to == d.Backend() {
+		return err
+	}
+	return changeBackend(tx, d, to)
+}
+
+// changeBackend schedules the move of a volume to another backend.
+func changeBackend(tx *records.Tx, d *records.Volume, to string) error {
+	if d.Diverged { // the move would keep the primary copy, which may be the corrupt one
+		return errs.New(errs.Conflict, records.WrongState,
+			"The volume '%s' differs from its mirror. Ask the operator to resolve that first.", d.ID).On(d.ID)
+	}
+	h, err := tx.Host(d.Host)
+	if err != nil {
+		return err
+	}
+	if h != nil && h.NoMirrors && to == records.BackendMirror {
+		return records.Unsupportedf("The host of the volume '%s' cannot run mirrored volumes.", d.ID)
+	}
+	d.Change.To = to
+	return checkCapacity(tx, to)
+}
+
 // checkMirrorTag rejects a MirrorTag that cannot have its effect on a volume.
 func checkMirrorTag(d *records.Volume, tagged tags.Set) error {
 	switch value, ok := tagged.Get(MirrorTag); {
@@ -118,10 +148,11 @@ func backendFor(tx *records.Tx, d *records.Volume, tagged tags.Set) (string, err
 		return records.BackendLocal, nil
 	case tag == "true", settings.Mirror:
 		return records.BackendMirror, nil
+	// An existing volume loses its mirror only if its owner changes from a redundant type to a local one.
+	case d.Mirrored && (mapped == records.BackendAuto || mapped == types.Backend(d.Modification.Type)):
+		return records.BackendMirror, nil
 	case mapped != records.BackendAuto:
 		return mapped, nil
-	case d.Mirrored: // a cluster that has shrunk is no reason to remove a mirror
-		return records.BackendMirror, nil
 	}
 	if ok, err := placement.CanFailOver(tx, d); !ok {
 		return records.BackendLocal, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
@@ -183,7 +184,8 @@ func (s *Service) addDisks(
 	return nil
 }
 
-// ModifyVolume changes the size, the type, the IOPS and the throughput of a volume, where r specifies them.
+// ModifyVolume changes the size, the type, the IOPS and the throughput of a volume, where r specifies them. If r
+// names a type, even the current one, the volume moves to the backend of that type.
 func (s *Service) ModifyVolume(
 	ctx context.Context, account, id string, r DiskRequest, multiAttach *bool,
 ) (*records.Volume, error) {
@@ -198,11 +200,11 @@ func (s *Service) ModifyVolume(
 		case multiAttach != nil && *multiAttach != d.MultiAttach:
 			return records.Unsupportedf("Multi-Attach can only be set when a volume is created. Create another " +
 				"volume from a snapshot of this one.")
-		case d.Modifying():
-			return errs.New(errs.Conflict, records.IncorrectModification,
-				"Cannot modify volume %s in modification state MODIFYING", id).On(id)
 		case r.SizeGiB != nil && *r.SizeGiB < d.SizeGiB:
 			return records.InvalidValuef("New size cannot be smaller than existing size")
+		}
+		if err := beginModification(tx, d); err != nil {
+			return err
 		}
 		to := requestOf(MappingOf(d))
 		to.override(&r)
@@ -218,13 +220,25 @@ func (s *Service) ModifyVolume(
 				return records.InvalidValuef("A root volume cannot be of the type %s.", r.Type)
 			}
 		}
-		// Modification records the original values.
-		d.Modification = records.Modification{Number: d.Modification.Number + 1, Started: records.Millis(tx.Now),
-			SizeGiB: d.SizeGiB, Type: d.Type, IOPS: d.IOPS, Throughput: d.Throughput}
 		d.SizeGiB, d.Type = *to.SizeGiB, to.Type
 		setPerformance(d, &to)
-		return checkMultiAttach(d)
+		if err := checkMultiAttach(d); err != nil || r.Type == "" {
+			return err
+		}
+		return followType(tx, d)
 	})
+}
+
+// beginModification records the original values of a volume. It fails until the previous modification has ended.
+func beginModification(tx *records.Tx, d *records.Volume) error {
+	if state := d.ModificationState(); state == "modifying" || state == "optimizing" {
+		return errs.New(errs.Conflict, records.IncorrectModification,
+			"Cannot modify volume %s in modification state %s", d.ID, strings.ToUpper(state)).On(d.ID)
+	}
+	d.Modification = records.Modification{Number: d.Modification.Number + 1, Started: records.Millis(tx.Now),
+		SizeGiB: d.SizeGiB, Type: d.Type, IOPS: d.IOPS, Throughput: d.Throughput,
+		LimitIOPS: d.LimitIOPS, LimitBytes: d.LimitBytes}
+	return nil
 }
 
 // SetAutoEnableIO sets an attribute that has no effect, since the I/O of a volume is never disabled.

@@ -1,11 +1,11 @@
 package compute
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
@@ -14,8 +14,8 @@ import (
 // there. Host changes only by PromoteMirror, and only while the mirror is InSync. A host that no longer has either role
 // gets a row that tells it to remove its files.
 
-// ApplyMirrorTag enables mirroring for the volumes among resources if the tags request it. It rejects tags that
-// contradict a volume's actual state. If dry is set, it only validates.
+// ApplyMirrorTag begins to add or to remove the mirrors of the volumes among resources if the tags request it. If dry
+// is set, it only validates.
 func (s *Service) ApplyMirrorTag(
 	ctx context.Context, account string, resources []string, list []tags.Tag, dry bool,
 ) error {
@@ -29,21 +29,22 @@ func (s *Service) ApplyMirrorTag(
 			return err
 		}
 		_, err = s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
-			was := d.Mirrored
-			switch err := chooseBackend(tx, d, list[n:n+1]); {
-			case err != nil, d.Mirrored == was:
-				return false, err
-			case was:
-				return false,
-					records.Unsupportedf("A mirror cannot be removed. Create another volume from a snapshot of '%s'.",
-						id)
-			case d.State() != "available" || d.MirrorHost != "" || d.Modifying(),
-				d.LayerState() != records.LayersIdle, d.FillState() != records.FillNone:
-				// A VM that has the volume's files open would bypass the mirror with its writes.
-				return false, errs.New(errs.Conflict, records.WrongState,
-					"The volume '%s' must be detached and idle before it can be mirrored.", id).On(id)
+			to := records.BackendLocal
+			if list[n].Value == "true" {
+				to = records.BackendMirror
 			}
-			return !dry, nil
+			planned := *d
+			planned.SetBackend(cmp.Or(d.Change.To, d.Backend()))
+			switch err := checkMirrorTag(&planned, list[n:n+1]); {
+			case err != nil, planned.Pool != "", planned.Backend() == to:
+				return false, err
+			case d.Deleting || d.Error != "":
+				return false, records.VolumeStateError(d)
+			}
+			if err := beginModification(tx, d); err != nil {
+				return false, err
+			}
+			return !dry, changeBackend(tx, d, to)
 		})
 		if err != nil {
 			return err

@@ -260,6 +260,9 @@ func (a *Agent) start(ctx context.Context) error {
 		}
 		a.work.Go(func() { a.space.Run(a.lifetime) })
 	}
+	if err := a.volumes.FindAttempts(ctx); err != nil {
+		return err
+	}
 	// One subscription serves all controllers, because on a compute-only node each subscription is work for another
 	// node.
 	sub := kv.Subscription{Store: a.cfg.Store, Logger: a.log, List: a.adopt, Apply: a.enqueueChanged}

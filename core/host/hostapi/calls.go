@@ -97,6 +97,7 @@ func (r *Report) instanceOn(host string) *records.Instance {
 type seenVolume struct {
 	PlacementEpoch, Layer uint32
 	Modification          records.Modification
+	Change                records.BackendChange `json:",omitzero"`
 	Filling, Diverged     bool
 }
 
@@ -110,6 +111,7 @@ func volumeReport(kind string, d *records.Volume) *Report {
 func (r *Report) volumeOn(host string) *records.Volume {
 	d, seen := &records.Volume{ID: r.ID, Account: r.Account, Host: host}, r.Volume
 	d.PlacementEpoch, d.Layer, d.Filling = seen.PlacementEpoch, seen.Layer, seen.Filling
+	d.Change = seen.Change
 	d.Modification, d.Diverged = seen.Modification, seen.Diverged
 	return d
 }

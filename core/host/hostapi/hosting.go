@@ -178,6 +178,13 @@ func (h Hosting) VolumeModified(ctx context.Context, seen *records.Volume) error
 	return h.Client.notify(ctx, aVolume, volumeReport(kindModified, seen))
 }
 
+// ChangeBackend forwards the call to a storage node.
+func (h Hosting) ChangeBackend(ctx context.Context, seen *records.Volume, step records.ChangeStep, why string) error {
+	r := volumeReport(kindBackend, seen)
+	r.Volume.Change, r.Number, r.Text = seen.Change, int64(step), why
+	return h.Client.notify(ctx, aVolume, r)
+}
+
 // VolumeMerged forwards the call to a storage node.
 func (h Hosting) VolumeMerged(ctx context.Context, seen *records.Volume) error {
 	return h.Client.notify(ctx, aVolume, volumeReport(kindMerged, seen))

@@ -36,6 +36,7 @@ const (
 	kindFilling  = "VolumeFilling"
 	kindFilled   = "VolumeFilled"
 	kindModified = "VolumeModified"
+	kindBackend  = "ChangeBackend"
 	kindMerged   = "VolumeMerged"
 	kindFrozen   = "VolumesFrozen"
 	kindDeleted  = "VolumeDeleted"
@@ -139,6 +140,9 @@ func volumeKinds(c *controlplane.Services) map[string]reportKind {
 		kindPlace: on(func(ctx context.Context, d *records.Volume, _ *Report) error {
 			_, err := h.PlaceVolume(ctx, d)
 			return err
+		}),
+		kindBackend: on(func(ctx context.Context, d *records.Volume, r *Report) error {
+			return h.ChangeBackend(ctx, d, records.ChangeStep(r.Number), r.Text)
 		}),
 		kindLayer: on(func(ctx context.Context, d *records.Volume, r *Report) error {
 			return h.LayerAdded(ctx, d, uint32(r.Number))

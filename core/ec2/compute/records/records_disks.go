@@ -138,6 +138,8 @@ type Modification struct {
 	Type       string `msg:"t,omitempty"`
 	IOPS       int    `msg:"io,omitempty"`
 	Throughput int    `msg:"th,omitempty"`
+	LimitIOPS  bool   `msg:"li,omitempty"`
+	LimitBytes bool   `msg:"lb,omitempty"`
 	Error      string `msg:"er,omitempty"` // why the volume could not move to its new backend
 }
 

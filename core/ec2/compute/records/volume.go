@@ -56,6 +56,19 @@ func (d *Volume) WrittenInFull() bool { return d.MultiAttach && d.Key.Encrypted(
 // Modifying reports whether the host has yet to put a modification in effect.
 func (d *Volume) Modifying() bool { return d.Modification.Number > 0 && d.Modification.Ended == 0 }
 
+// ModificationState returns EC2's state of the last modification. The size and the limits apply from optimizing on.
+func (d *Volume) ModificationState() string {
+	switch {
+	case d.Modifying():
+		return "modifying"
+	case !d.Change.IsZero():
+		return "optimizing"
+	case d.Modification.Error != "":
+		return "failed"
+	}
+	return "completed"
+}
+
 // Copying reports whether the host is copying blocks to or from the volume, so that its deletion has to wait.
 func (d *Volume) Copying() bool { return d.Creating || len(d.PendingSnapshots) > 0 || d.Change.Spare }
 

@@ -82,6 +82,27 @@ func (d *Volume) Exported() bool {
 	return d.Mirrored || d.Change.Attempt != 0 && d.Change.To == BackendMirror
 }
 
+// ChangeStep is a step of a BackendChange, which the volume's host reports.
+type ChangeStep int
+
+// The steps of a change of backend.
+const (
+	ChangeBegin         ChangeStep = iota + 1 // an attempt begins
+	ChangeProgress                            // Percent has risen
+	ChangeSwitch                              // the attempt's copy durably has all data, and nothing writes to the source
+	ChangeSwitchInPlace                       // the volume keeps its files, which no VM has open
+	ChangeAbort                               // the attempt ends without a switch
+	ChangeCleaned                             // the spare files are gone
+	ChangeFail                                // the volume stays on its backend
+)
+
+// ReadyToCopy reports whether the volume is to change its backend, and has no work that comes first.
+func (d *Volume) ReadyToCopy() bool {
+	leaving := d.Moving || d.MirrorHost != "" && !d.Mirrored
+	return d.Change.To != "" && !d.Change.Spare && d.Usable() && !d.Modifying() && !d.Diverged && !leaving &&
+		d.LayerState() == LayersIdle && d.FillState() == FillNone
+}
+
 // Switched returns the record that the volume will have once it has switched to the target of the active attempt.
 func (d *Volume) Switched() *Volume {
 	next, n := *d, d.Change.Attempt

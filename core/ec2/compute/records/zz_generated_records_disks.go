@@ -1291,8 +1291,8 @@ func (z *MetadataDefaults) Msgsize() (s int) {
 func (z *Modification) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.Number == 0 {
 		zb0001Len--
@@ -1322,9 +1322,17 @@ func (z *Modification) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Error == "" {
+	if z.LimitIOPS == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.LimitBytes == false {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.Error == "" {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1367,6 +1375,16 @@ func (z *Modification) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.Throughput)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "li"
+			o = append(o, 0xa2, 0x6c, 0x69)
+			o = msgp.AppendBool(o, z.LimitIOPS)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "lb"
+			o = append(o, 0xa2, 0x6c, 0x62)
+			o = msgp.AppendBool(o, z.LimitBytes)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "er"
 			o = append(o, 0xa2, 0x65, 0x72)
 			o = msgp.AppendString(o, z.Error)
@@ -1439,6 +1457,18 @@ func (z *Modification) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Throughput")
 				return
 			}
+		case "li":
+			z.LimitIOPS, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LimitIOPS")
+				return
+			}
+		case "lb":
+			z.LimitBytes, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LimitBytes")
+				return
+			}
 		case "er":
 			z.Error, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -1459,7 +1489,7 @@ func (z *Modification) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Modification) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Uint32Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Error)
+	s = 1 + 2 + msgp.Uint32Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Error)
 	return
 }
 

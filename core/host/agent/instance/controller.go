@@ -42,6 +42,8 @@ type Network interface {
 type Volumes interface {
 	Enqueue(id volume.ID, urgent bool)
 	Lock(ctx context.Context, volumes ...string) (release func(), err error)
+	LockGuest(ctx context.Context, instance string) (release func(), err error)
+	SettleGuest(ctx context.Context, instance string) error
 	Create(ctx context.Context, account, id string) error
 	Remove(ctx context.Context, id string) error
 	AwaitsShutdown(ctx context.Context, i *records.Instance) (bool, error)

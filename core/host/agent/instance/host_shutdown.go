@@ -49,6 +49,11 @@ func (c *Controller) shutDown(ctx context.Context, name string) error {
 	if !hostfs.IsInstanceID(name) { // an image that is being warmed
 		return c.cfg.Hypervisor.Destroy(ctx, name)
 	}
+	release, err := c.cfg.Volumes.LockGuest(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer release()
 	c.resumeIfHibernating(ctx, name)
 	// The guest is shut down even if a full disk prevents writing the marker. Its VM stays defined, with its UEFI
 	// variables.
@@ -65,7 +70,9 @@ func (c *Controller) resumeIfHibernating(ctx context.Context, id string) {
 	}
 	i, err := c.cfg.Hosting.InstanceOn(ctx, c.cfg.Host, id)
 	if err == nil && i != nil && i.State == records.Stopping && i.Hibernated && i.MoveTo == "" {
-		err = c.resume(ctx, i)
+		if err = c.cfg.Volumes.SettleGuest(ctx, id); err == nil {
+			err = c.resume(ctx, i)
+		}
 	}
 	if err != nil {
 		c.log.Warn("powering off a paused guest for host shutdown", "instance", id, "err", err)

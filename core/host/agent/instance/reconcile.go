@@ -69,9 +69,20 @@ func (c *Controller) reconcileAndReport(ctx context.Context, key ID) (controller
 // reconcile compares the desired with the actual state of an instance and makes the next change. It is called
 // again after every change of either state.
 func (c *Controller) reconcile(ctx context.Context, id string) error {
+	release, err := c.cfg.Volumes.LockGuest(ctx, id)
+	if err != nil {
+		return err
+	}
+	defer release()
 	ctx, i, m, err := c.read(ctx, id)
 	if err != nil {
 		return err
+	}
+	// Many steps below resume a paused guest. A forced stop does not, and must work whatever state the volumes are in.
+	if i != nil && !i.Force && on(m) && m.State == hypervisor.StatePaused {
+		if err := c.cfg.Volumes.SettleGuest(ctx, id); err != nil {
+			return err
+		}
 	}
 	if i != nil && i.Host == c.cfg.Host && i.Fenced && !i.Force && i.State != records.Stopped && on(m) &&
 		m.State == hypervisor.StatePaused {

@@ -169,7 +169,7 @@ func (v *Inventory) setVolume(id string, d *records.Volume) {
 	if d.Host != v.host && d.MirrorHost != v.host || !s.failed && !s.work {
 		return
 	}
-	if d.Protected() && !d.Moving && !d.Creating && !d.Deleting && !d.Modifying() &&
+	if d.Protected() && !d.Moving && !d.Creating && !d.Deleting && !d.Modifying() && d.Change.IsZero() &&
 		d.FillState() == records.FillNone && d.LayerState() == records.LayersIdle {
 		s.inSyncOn = d.MirrorHost
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
@@ -42,6 +43,12 @@ type Controller struct {
 	uploads   *controller.FairSemaphore // limits how many snapshots are stored at a time
 	quiescing *controller.FairSemaphore // limits how many guests are frozen at a time
 
+	// For changes of backend.
+	guests    keylock.Locks             // see LockGuest
+	copies    *controller.FairSemaphore // limits how many volumes are copied at a time
+	unsettled sync.Map                  // the *records.Volume of each attempt whose outcome is unknown, by ID
+	failures  sync.Map                  // how many attempts in a row have failed, by volume ID
+
 	thaws                       *controller.Controller[guest]
 	volumes, snapshots, mirrors *controller.Controller[ID]
 	placement, departures       *controller.Controller[controller.Singleton]
@@ -52,6 +59,7 @@ func New(cfg Config) *Controller {
 	c := &Controller{
 		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger},
 		uploads: diskfile.NewTransfers(), quiescing: controller.NewFairSemaphore(quiesceSlots, controller.SpareSlots),
+		copies: diskfile.NewTransfers(),
 	}
 	c.thaws = c.newThawQueue()
 	c.volumes = c.newQueue("volume", c.reconcileVolume, c.accountOf)
@@ -133,7 +141,7 @@ func (c *Controller) VolumeDeparted() { c.departures.AddNow(controller.Singleton
 // Lock acquires the volumes' locks, which are required to change their files or which VM has them open. A layer merge,
 // a fill from a snapshot or a transfer that holds one of them is interrupted, and resumes later.
 func (c *Controller) Lock(ctx context.Context, volumes ...string) (release func(), err error) {
-	return c.locks.Acquire(ctx, nil, volumes...)
+	return c.acquire(ctx, nil, volumes...)
 }
 
 // withWork returns a volume, or nil if the host has no work on it. The record may be stale, as any record may be by the
@@ -182,7 +190,7 @@ func (c *Controller) Create(ctx context.Context, account, id string) error {
 
 // withVolume creates the files of a volume if it has none yet, and calls f under the volume's lock.
 func (c *Controller) withVolume(ctx context.Context, account, id string, f func(*stack) error) error {
-	release, err := c.locks.Acquire(ctx, nil, id)
+	release, err := c.acquire(ctx, nil, id)
 	if err != nil {
 		return err
 	}
@@ -207,7 +215,7 @@ func (c *Controller) modify(ctx context.Context, s *stack) error {
 
 // Remove deletes the files of a volume that no VM has open.
 func (c *Controller) Remove(ctx context.Context, id string) error {
-	release, err := c.locks.Acquire(ctx, nil, id)
+	release, err := c.acquire(ctx, nil, id)
 	if err != nil {
 		return err
 	}
@@ -254,7 +262,7 @@ func (c *Controller) Sweep(ctx context.Context) (map[string]*records.Volume, err
 
 // checkFiles reports a volume that has lost its files or has them again.
 func (c *Controller) checkFiles(ctx context.Context, account, id, instance string) error {
-	release, err := c.locks.Acquire(ctx, nil, id)
+	release, err := c.acquire(ctx, nil, id)
 	if err != nil {
 		return err
 	}

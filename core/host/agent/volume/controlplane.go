@@ -19,6 +19,7 @@ type Services struct {
 
 // Hosting reads the records of volumes, and accepts the reports of their host. *hosting.Service implements it.
 type Hosting interface {
+	ChangeBackend(ctx context.Context, seen *records.Volume, step records.ChangeStep, problem string) error
 	FreezeGroup(ctx context.Context, seen *records.Volume) (all []*records.Volume, err error)
 	InstanceOn(ctx context.Context, host, id string) (*records.Instance, error)
 	LayerAdded(ctx context.Context, seen *records.Volume, n uint32) error

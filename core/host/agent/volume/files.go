@@ -29,6 +29,11 @@ type Files interface {
 	sendFinal(ctx context.Context, v *records.Volume, sent []string) error
 	// sendDetached is like sendFinal for a whole volume, within the limit on transfers.
 	sendDetached(ctx context.Context, v *records.Volume) error
+	// copyData fills the target of a volume's attempt to change its backend. If live is set, a VM is still copying, and
+	// has to pivot. Otherwise step completes the attempt.
+	copyData(ctx context.Context, v *records.Volume, progress func(int)) (live bool, step records.ChangeStep, err error)
+	// removeSpare removes the files that such an attempt has left.
+	removeSpare(ctx context.Context, v *records.Volume) error
 	remove(id string) error
 
 	// The following methods need no lock.
@@ -85,6 +90,12 @@ func (n NoFiles) sendFinal(ctx context.Context, v *records.Volume, _ []string) e
 func (n NoFiles) sendDetached(ctx context.Context, v *records.Volume) error {
 	return n.reporter.compute.Hosting.MarkMirrorInSync(ctx, v)
 }
+
+func (NoFiles) copyData(context.Context, *records.Volume, func(int)) (bool, records.ChangeStep, error) {
+	return false, records.ChangeSwitch, nil
+}
+
+func (NoFiles) removeSpare(context.Context, *records.Volume) error { return nil }
 
 // fill fails. Only a Store marks a volume as being filled.
 func (NoFiles) fill(_ context.Context, v *records.Volume) error {

@@ -66,6 +66,9 @@ func (st *Store) layerPath(v *records.Volume, n uint32) string {
 	if v.MultiAttach {
 		return filepath.Join(st.cfg.Dir.Volumes(), v.ID+".raw")
 	}
+	if n > 0 && n == v.Copy { // a name without a plain number, so that the file is no layer until the record says so
+		return filepath.Join(st.cfg.Dir.Volumes(), v.DataName()+diskSuffix)
+	}
 	if n > 0 {
 		return filepath.Join(st.cfg.Dir.Volumes(), fmt.Sprintf("%s.%d%s", v.ID, n, diskSuffix))
 	}

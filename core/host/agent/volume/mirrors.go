@@ -43,6 +43,8 @@ func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
 	}
 	ctx = controller.ForAccount(ctx, v.Account)
 	switch {
+	case v.MirrorHost == "" && v.Change.Spare && v.LayerState() == records.LayersIdle:
+		return nil // do not mirror files that are about to be removed
 	case !v.HasFiles:
 		return c.Create(ctx, v.Account, id) // its report triggers another reconcile
 	case c.cfg.Files.check(v) != nil:
@@ -71,7 +73,7 @@ func (c *Controller) SyncMirror(ctx context.Context, v *records.Volume) error {
 		return err
 	}
 	defer release()
-	if v, err = c.reporter.localVolume(ctx, v.Account, v.ID); err != nil {
+	if v, err = c.reporter.localVolume(ctx, v.Account, v.ID); err != nil || !v.Mirrored {
 		return err
 	}
 	return c.cfg.Files.syncMirror(ctx, v)
@@ -85,7 +87,7 @@ func (c *Controller) handOver(ctx context.Context, v *records.Volume) error {
 	}
 	ctx, yield := context.WithCancel(ctx)
 	defer yield()
-	release, err := c.locks.Acquire(ctx, yield, v.ID)
+	release, err := c.acquire(ctx, yield, v.ID)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ func (c *Controller) freeze(ctx context.Context, v *records.Volume, off bool) er
 	if f == nil || f.WhenOff && !off && v.Instance != "" {
 		return nil
 	}
-	release, err := c.locks.Acquire(ctx, nil, f.Group...)
+	release, err := c.acquire(ctx, nil, f.Group...)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (c *Controller) AwaitsShutdown(ctx context.Context, i *records.Instance) (b
 }
 
 // reconcileSnapshots merges the layers of a volume that no snapshot needs, and stores its oldest pending snapshot. If
-// there is none, it fills the volume.
+// there is none, it fills the volume, or moves it to another backend.
 func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 	v, err := c.withWork(ctx, id)
 	// A pending freeze comes first. A volume that is leaving needs only its pending snapshots stored.
@@ -90,7 +90,9 @@ func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 		return err
 	}
 	ctx = controller.ForAccount(ctx, v.Account)
-	if v.LayerState() == records.LayersIdle {
+	if v.LayerState() == records.LayersIdle && v.FillState() == records.FillNone {
+		return c.changeBackend(ctx, v)
+	} else if v.LayerState() == records.LayersIdle {
 		return c.fill(ctx, v)
 	}
 	return c.uploads.Do(ctx, func() error { return c.mergeAndStore(ctx, v) })
@@ -130,7 +132,7 @@ func (c *Controller) mergeAndStore(ctx context.Context, v *records.Volume) error
 func (c *Controller) merge(ctx context.Context, v *records.Volume) (*stack, error) {
 	ctx, yield := context.WithCancel(ctx)
 	defer yield()
-	release, err := c.locks.Acquire(ctx, yield, v.ID)
+	release, err := c.acquire(ctx, yield, v.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +158,7 @@ func (c *Controller) fill(ctx context.Context, v *records.Volume) error {
 	}
 	filling, yield := context.WithCancel(ctx)
 	defer yield()
-	release, err := c.locks.Acquire(ctx, yield, v.ID)
+	release, err := c.acquire(ctx, yield, v.ID)
 	if err != nil {
 		return err
 	}

@@ -141,7 +141,7 @@ func (st *Store) openLayer(ctx context.Context, path string) (nbd.Export, error)
 	if err != nil {
 		return nil, err
 	}
-	if v == nil || !v.Mirrored {
+	if v == nil || !v.Exported() {
 		return nil, fmt.Errorf("%.64q is not a mirrored volume of this host", id)
 	}
 	l := &layer{store: st, volume: v, name: name}

@@ -88,3 +88,8 @@ func (c *Creator) writeInFull(ctx context.Context, size int64, write func(contex
 func (c *Creator) AsRestore(ctx context.Context, f func(context.Context) error) error {
 	return c.restores.Do(ctx, func() error { return c.disk.Guard(ctx, diskspace.Bulk, f) })
 }
+
+// AsCopy runs f, which copies a volume. It cancels f when the disk gets so short that guests would be paused.
+func (c *Creator) AsCopy(ctx context.Context, f func(context.Context) error) error {
+	return c.disk.Guard(ctx, diskspace.Shared, f)
+}
