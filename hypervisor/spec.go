@@ -114,7 +114,7 @@ type Disk struct {
 	// Layers are the frozen (read-only) QCOW2 overlays of this disk between Path and Backing, from the top down.
 	Layers []string
 	// Through, unless it is empty, is the socket of an NBD server through which Path and Layers are opened, as exports
-	// with those names. Each write of the guest is flushed. If the server fails, the VM is paused, as described at NBD.
+	// with those names. If the server fails, the VM is paused, as described at NBD.
 	Through string
 	// Key encrypts Path and Layers with LUKS, unless it is empty. No other disk of the host may then have the same
 	// serial.

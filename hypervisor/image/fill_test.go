@@ -53,9 +53,8 @@ func serve(t *testing.T, export nbd.Export) string {
 	var server sync.WaitGroup
 	server.Go(func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			if err := nbd.Serve(t.Context(), conn, func(context.Context, string) (nbd.Export, error) {
-				return export, nil
-			}); err != nil {
+			_, err := nbd.Negotiate(conn)
+			if err = errors.Join(err, nbd.Transmit(t.Context(), conn, export)); err != nil {
 				t.Log(err)
 			}
 		}

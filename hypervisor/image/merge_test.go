@@ -5,6 +5,7 @@ package image_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"net"
 	"os"
 	"sync"
@@ -28,8 +29,11 @@ func (f fileExport) Read(_ context.Context, p []byte, offset int64) error {
 	return nil
 }
 
-func (f fileExport) Write(_ context.Context, p []byte, offset int64) error {
-	return errorOf(f.WriteAt(p, offset))
+func (f fileExport) Write(_ context.Context, offsets []int64, buffers [][]byte) (err error) {
+	for n, p := range buffers {
+		err = errors.Join(err, errorOf(f.WriteAt(p, offsets[n])))
+	}
+	return err
 }
 
 func (fileExport) Extent(_ context.Context, _, limit int64) (int64, bool, error) {
@@ -40,14 +44,18 @@ func (fileExport) Extent(_ context.Context, _, limit int64) (int64, bool, error)
 func serveFiles(t *testing.T) string {
 	l, err := net.Listen("unix", t.TempDir()+"/s")
 	noErrors(t, err)
-	open := func(_ context.Context, name string) (nbd.Export, error) {
-		f, err := os.OpenFile(name, os.O_RDWR, 0)
-		return fileExport{f}, err
+	serve := func(conn net.Conn) {
+		defer conn.Close()
+		name, _ := nbd.Negotiate(conn)
+		if f, err := os.OpenFile(name, os.O_RDWR, 0); err == nil {
+			defer f.Close()
+			nbd.Transmit(t.Context(), conn, fileExport{f})
+		}
 	}
 	var server sync.WaitGroup
 	server.Go(func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			server.Go(func() { nbd.Serve(t.Context(), conn, open) })
+			server.Go(func() { serve(conn) })
 		}
 	})
 	t.Cleanup(func() {

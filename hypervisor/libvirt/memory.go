@@ -37,8 +37,12 @@ func (d *Driver) Save(ctx context.Context, name string, w io.Writer) error {
 
 // Migrate writes the state of a VM to w while it runs; see hypervisor.Driver.
 func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
+	uncached, err := d.uncachedDisks(ctx, name)
+	if err != nil {
+		return err
+	}
 	var text string
-	err := d.withDomain(ctx, "save", name, func(l *lv.Libvirt, dom lv.Domain) error {
+	err = d.withDomain(ctx, "save", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		x, err := liveXML(l, dom)
 		if err != nil {
 			return err
@@ -47,6 +51,7 @@ func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
 			if err := abortJob(l, dom, disk.Target.Dev); err != nil {
 				return err
 			}
+			setWriteCache(&disk, disk.Alias == nil || !slices.Contains(uncached, disk.Alias.Name))
 		}
 		text, err = x.Marshal()
 		return err
@@ -69,7 +74,10 @@ func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
 	if err = cmp.Or(copied, err); err == nil && status != "completed" {
 		err = fmt.Errorf("save %s: the migration has %s", name, status)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return d.checkUncachedDisks(ctx, name, uncached)
 }
 
 // pauseForSave pauses a VM. After an interrupted Save, the emulator allows another Save only once the guest has run
@@ -235,6 +243,7 @@ func arrangeAsSaved(x, saved *lx.Domain) error {
 			return fmt.Errorf("the disk %s is missing", old.Serial)
 		}
 		disk.Address, disk.Target = old.Address, old.Target
+		setWriteCache(disk, hasWriteCache(&old))
 	}
 	var nics []lx.DomainInterface
 	for _, nic := range have.Interfaces {

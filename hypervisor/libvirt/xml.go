@@ -257,9 +257,9 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 	if x.Driver.Cache == "" && hasDirectIO(d) {
 		x.Driver.Cache = "none"
 	}
-	// The files are opened through an NBD server. Flush each write, and pause the VM if the server fails.
+	// The files are opened through an NBD server. Pause the VM if the server fails.
 	if d.Through != "" {
-		x.Driver.Cache, x.Driver.ErrorPolicy, x.Driver.RErrorPolicy = "writethrough", "stop", "stop"
+		x.Driver.Cache, x.Driver.ErrorPolicy, x.Driver.RErrorPolicy = "writeback", "stop", "stop"
 	}
 	x.BackingStore = &lx.DomainDiskBackingStore{} // ends the chain: the daemon must not look for more
 	if b := d.Backing; b != nil {

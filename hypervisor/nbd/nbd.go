@@ -26,16 +26,15 @@ type Export interface {
 	Extent(ctx context.Context, offset, limit int64) (length int64, data bool, err error)
 }
 
-// Writable is an export that can be changed. Its methods are called concurrently. Their context is done when the client
-// is gone.
+// Writable is an export that can be changed. Its methods are called concurrently. FUA is not offered, so
+// qemu follows such a write with a flush.
 type Writable interface {
 	Export
-	Write(ctx context.Context, p []byte, offset int64) error
+	// Write gets all writes that have arrived together. It must not keep the buffers.
+	Write(ctx context.Context, offsets []int64, buffers [][]byte) error
 	Trim(ctx context.Context, offset, length int64) error
 	// Flush makes all completed changes durable.
 	Flush(ctx context.Context) error
-	// Close is called last.
-	Close() error
 }
 
 // NBD protocol constants.
@@ -63,34 +62,27 @@ const (
 // Limits of a connection.
 const (
 	maxOption      = 8 << 10
-	maxRequests    = 32 // in-flight limit; above qemu's, so that a disconnect is noticed at once
+	maxRequests    = 32        // in-flight limit; above qemu's, so that a disconnect is noticed at once
+	batchLen       = 128 << 10 // bytes that are read at once
 	maxData        = 32 << 20
 	maxNegotiation = time.Minute
 )
 
-// Serve serves a connection until the client ends it or ctx is done, and closes it. open returns the export of a name.
-func Serve(ctx context.Context, conn net.Conn, open func(ctx context.Context, name string) (Export, error)) error {
+// Refuse tells a client that the export it has asked for is not available.
+func Refuse(conn net.Conn) error { return reply(conn, optGo, repUnknown, nil) }
+
+// Transmit serves the export that a client has asked for, until the client ends the connection or ctx is done. It closes
+// the connection. It may run in another process than Negotiate.
+func Transmit(ctx context.Context, conn net.Conn, export Export) error {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	if err := conn.SetDeadline(time.Now().Add(maxNegotiation)); err != nil {
-		return err
-	}
-	name, err := negotiate(conn)
-	if err != nil {
-		return err
-	}
-	export, err := open(ctx, name)
-	if err != nil {
-		return errors.Join(err, reply(conn, optGo, repUnknown, nil))
-	}
 	flags, parallel := byte(readOnly), 1
-	if w, ok := export.(Writable); ok {
-		defer w.Close()
+	if _, ok := export.(Writable); ok {
 		flags, parallel = readWrite, maxRequests
 	}
 	// NBD_INFO_EXPORT: the type (0), the size and 16 bits of transmission flags.
 	info := binary.BigEndian.AppendUint64([]byte{0, 0}, uint64(export.Size()))
-	err = errors.Join(reply(conn, optGo, repInfo, append(info, 0, flags)), reply(conn, optGo, repAck, nil),
+	err := errors.Join(reply(conn, optGo, repInfo, append(info, 0, flags)), reply(conn, optGo, repAck, nil),
 		conn.SetDeadline(time.Time{}))
 	if err == nil {
 		err = transmit(ctx, conn, export, parallel)
@@ -101,8 +93,12 @@ func Serve(ctx context.Context, conn net.Conn, open func(ctx context.Context, na
 	return err
 }
 
-// negotiate responds to options until the client requests an export, and returns the export's name.
-func negotiate(conn io.ReadWriter) (string, error) {
+// Negotiate responds to options until the client requests an export, and returns the export's name. It reads nothing
+// beyond that request. Call Transmit or Refuse next.
+func Negotiate(conn net.Conn) (string, error) {
+	if err := conn.SetDeadline(time.Now().Add(maxNegotiation)); err != nil {
+		return "", err
+	}
 	be := binary.BigEndian
 	_, err := io.WriteString(conn, "NBDMAGICIHAVEOPT\x00\x01") // fixed newstyle
 	if err == nil {

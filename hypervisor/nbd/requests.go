@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -18,35 +19,79 @@ type request struct {
 	command        uint16
 	cookie         uint64
 	offset, length int64
-	data           []byte // data of a write
 }
 
 // transmit serves requests. It returns io.EOF after the last request.
+//
+// A write only has to reach a cache, which costs less than waking another goroutine. So the reading goroutine executes
+// writes itself, in batches. Reads and flushes wait for a disk, and run beside it.
 func transmit(ctx context.Context, conn net.Conn, export Export, parallel int) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var responses errgroup.Group
-	var sending sync.Mutex
 	responses.SetLimit(parallel)
-	for in := bufio.NewReaderSize(conn, 8<<10); ; {
-		r, err := readRequest(in, export)
-		if err != nil || r.command == cmdDisconnect {
-			// Requests in flight finish after an orderly disconnect, but are canceled after an error.
-			if err == nil {
-				err = io.EOF
-			} else {
-				cancel()
-			}
-			return errors.Join(err, responses.Wait())
-		}
-		responses.Go(func() error {
-			reply := r.respond(ctx, export)
-			sending.Lock()
-			defer sending.Unlock()
-			_, err := reply.WriteTo(conn)
-			return err
-		})
+	var sending sync.Mutex
+	send := func(reply net.Buffers) error {
+		sending.Lock()
+		defer sending.Unlock()
+		_, err := reply.WriteTo(conn)
+		return err
 	}
+	var writes batch
+	for in := bufio.NewReaderSize(conn, batchLen); ; {
+		r, err := readRequest(in, export)
+		if err == nil && r.command == cmdWrite {
+			err = writes.add(in, r)
+		}
+		if err == nil && len(writes.cookies) > 0 && (r.command != cmdWrite || in.Buffered() == 0 || writes.full()) {
+			err = send(net.Buffers{writes.execute(ctx, export.(Writable))})
+		}
+		switch {
+		case err != nil:
+			cancel()
+			return errors.Join(err, responses.Wait())
+		case r.command == cmdDisconnect: // requests in flight finish after an orderly disconnect
+			return errors.Join(io.EOF, responses.Wait())
+		case r.command != cmdWrite:
+			responses.Go(func() error { return send(r.respond(ctx, export)) })
+		}
+	}
+}
+
+// batch holds the writes that have arrived together.
+type batch struct {
+	cookies []uint64
+	offsets []int64
+	buffers [][]byte
+	memory  []byte // reused for the buffers
+}
+
+func (b *batch) full() bool { return len(b.memory) >= batchLen || len(b.cookies) >= maxRequests }
+
+func (b *batch) add(in io.Reader, r request) error {
+	used := len(b.memory)
+	b.memory = slices.Grow(b.memory, int(r.length))[:used+int(r.length)]
+	b.cookies, b.offsets = append(b.cookies, r.cookie), append(b.offsets, r.offset)
+	b.buffers = append(b.buffers, b.memory[used:])
+	_, err := io.ReadFull(in, b.memory[used:])
+	return err
+}
+
+// execute writes and empties the batch, and returns the replies.
+func (b *batch) execute(ctx context.Context, w Writable) (replies []byte) {
+	var kind uint16
+	var body []byte
+	if w.Write(ctx, b.offsets, b.buffers) != nil {
+		kind, body = chunkError, errorBody()
+	}
+	for _, cookie := range b.cookies {
+		replies = append(appendHeader(replies, kind, cookie, len(body)), body...)
+	}
+	if cap(b.memory) > 16*batchLen {
+		*b = batch{}
+	}
+	*b = batch{b.cookies[:0], b.offsets[:0], b.buffers[:0], b.memory[:0]}
+	return replies
 }
 
 func readRequest(in io.Reader, export Export) (r request, err error) {
@@ -68,8 +113,6 @@ func readRequest(in io.Reader, export Export) (r request, err error) {
 	case r.command == cmdRead && r.length <= maxData, r.command == cmdBlockStatus,
 		writable && (r.command == cmdFlush || r.command == cmdTrim):
 	case writable && r.command == cmdWrite && r.length <= maxData:
-		r.data = make([]byte, r.length)
-		_, err = io.ReadFull(in, r.data)
 	default:
 		err = fmt.Errorf("nbd: unsupported command %d for %d bytes", r.command, r.length)
 	}
@@ -97,16 +140,22 @@ func (r request) respond(ctx context.Context, export Export) net.Buffers {
 		}
 		kind, body = chunkBlockStatus,
 			be.AppendUint32(be.AppendUint32(be.AppendUint32(nil, contextID), uint32(r.length)), state)
-	case cmdWrite:
-		err = w.Write(ctx, r.data, r.offset)
 	case cmdTrim:
 		err = w.Trim(ctx, r.offset, r.length)
 	case cmdFlush:
 		err = w.Flush(ctx)
 	}
 	if err != nil {
-		kind, body = chunkError, append(be.AppendUint32(nil, errIO), 0, 0) // without a message
+		kind, body = chunkError, errorBody()
 	}
-	head := be.AppendUint16(be.AppendUint16(be.AppendUint32(make([]byte, 0, 20), chunkMagic), lastChunk), kind)
-	return net.Buffers{be.AppendUint32(be.AppendUint64(head, r.cookie), uint32(len(body))), body}
+	return net.Buffers{appendHeader(make([]byte, 0, 20), kind, r.cookie, len(body)), body}
+}
+
+// errorBody returns an I/O error without a message.
+func errorBody() []byte { return []byte{0, 0, 0, errIO, 0, 0} }
+
+func appendHeader(to []byte, kind uint16, cookie uint64, length int) []byte {
+	be := binary.BigEndian
+	to = be.AppendUint16(be.AppendUint16(be.AppendUint32(to, chunkMagic), lastChunk), kind)
+	return be.AppendUint32(be.AppendUint64(to, cookie), uint32(length))
 }

@@ -98,6 +98,7 @@ var layers = map[string][]string{
 	"core/host/agent/space":       {"hypervisor"},
 	"core/host/agent/statuscheck": {"hypervisor"},
 	"core/host/agent/usage":       {"hypervisor", "netfw"},
+	"core/host/agent/volumeio":    {"hypervisor/nbd", "storage/peer", "storage/volumemirror"},
 	"core/host/agent/volume": {"hypervisor", "hypervisor/image", "hypervisor/nbd", "storage/kv",
 		"storage/peer", "storage/volumemirror"},
 	"core/host/hostaccess":  {"storage/cluster", "storage/keys", "storage/kv", "storage/kv/share", "storage/repair"},

@@ -3,34 +3,58 @@ package volumemirror
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"syscall"
+	"time"
 )
 
-// ErrTruncated means that a local file has lost data that was durable.
-var ErrTruncated = errors.New("volumemirror: a local file is truncated")
+// diskTimeout is how long the local disk may take for one operation before the mirror is to take over.
+const diskTimeout = 30 * time.Second
 
-// Track keeps a write-intent log at path, which protects the mirror from corrupt local files. Call it before the first
-// change and before each Sync. The epoch must grow whenever the mirror is replaced or is to be overwritten. inSync says
-// whether the caller's durable record lists the mirror as in sync.
-func (s *Set) Track(ctx context.Context, path string, epoch uint32, inSync bool) error {
-	return s.locked(ctx, func() (err error) {
-		if s.logPath != "" && epoch <= s.epoch {
-			return nil
-		}
-		s.disconnect()
-		s.logPath, s.epoch = path, epoch
-		s.log, err = readIntentLog(path, epoch)
-		if err == nil && s.log == nil && inSync && s.trusted { // the hosts have swapped roles, or the log is lost
-			err = s.checkpoint()
-		}
-		if err == nil {
-			_, err = s.localSizes()
-		}
-		if err != nil {
-			s.logPath = "" // so that the next call retries
-		}
-		return s.checkLocal(err)
+// ErrOutdated means that the local copy may lack flushed writes that the mirror has.
+var ErrOutdated = errors.New("volumemirror: the local copy is older than the mirror")
+
+// Open reads the write-intent bitmap, and checks the local files. Call it first. If the mirror is recorded as in sync,
+// try [Set.Connect] next: only the mirror can tell whether the local copy was rolled back.
+func (s *Set) Open(ctx context.Context) error {
+	return s.locked(ctx, func() error {
+		return s.onDisk(func() error {
+			if err := s.local.loadBitmap(); err != nil {
+				return err
+			}
+			have, err := s.local.list()
+			for name, want := range s.local.sizes {
+				if err == nil && s.local.truncated(name, have[name]) {
+					return truncatedError(name, have[name], want)
+				}
+			}
+			return err
+		})
 	})
+}
+
+// Read fills p from a local file, with zeros beyond its end.
+func (s *Set) Read(name string, p []byte, offset int64) error {
+	return s.onDisk(func() error {
+		f, err := s.local.file(name, 0)
+		if err != nil {
+			return err
+		}
+		if _, err = f.read(p, offset); isDiskFault(err) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.markUnreadable(name, offset, len(p))
+		}
+		return err
+	})
+}
+
+// markUnreadable tries to have a bad sector rewritten once the mirror has taken over. The caller holds s.mu.
+func (s *Set) markUnreadable(name string, offset int64, length int) {
+	if !s.Closed() && s.trusted.Load() {
+		_ = s.local.markDirty(maps.Collect(regionsOf(name, offset, int64(length))), true)
+	}
 }
 
 // Failure returns the fault of the local copy that has closed the set, or nil.
@@ -41,23 +65,33 @@ func (s *Set) Failure() error {
 	return nil
 }
 
-// ReadFailed reports an error that the caller got from reading a local file.
-func (s *Set) ReadFailed(err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_ = s.checkLocal(err) // returns err
+func (s *Set) fail(err error) {
+	if !s.Closed() {
+		s.failure.CompareAndSwap(nil, &err)
+		s.closed.Store(true)
+		s.mirror.Load().disconnect(err)
+	}
 }
 
-// checkLocal checks the error of a local operation and returns it. It closes the set if the local copy has failed.
-// Otherwise the next change would record the mirror, which is the only good copy, as stale.
-func (s *Set) checkLocal(err error) error {
+// onDisk runs an operation on the local copy, and closes the set if that copy has failed. Otherwise the next change
+// would record the mirror, which is the only good copy, as stale.
+func (s *Set) onDisk(f func() error) error {
+	watchdog := time.AfterFunc(diskTimeout, func() {
+		if s.trusted.Load() {
+			s.fail(fmt.Errorf("volumemirror: the disk has not responded for %v", diskTimeout))
+		}
+	})
+	err := f()
+	watchdog.Stop()
+	switch {
+	case err == nil && s.Closed(): // another host may be overwriting what was read
+		return ErrClosed
+	case err == nil:
 	// With a stale mirror, a disk with a bad sector is still the best copy. But after a failed flush, the next flush
 	// would succeed without the data.
-	// s.trusted means that the mirror may be recorded as in sync.
-	if errors.Is(err, ErrTruncated) || errors.Is(err, errFlush) || s.trusted && isDiskFault(err) {
-		s.failure.CompareAndSwap(nil, new(err))
-		s.closed.Store(true)
-		s.disconnect()
+	case errors.Is(err, ErrTruncated), errors.Is(err, ErrOutdated), errors.Is(err, errFlush),
+		s.trusted.Load() && isDiskFault(err):
+		s.fail(err)
 	}
 	return err
 }
@@ -74,46 +108,14 @@ func isDiskFault(err error) bool {
 	return ok
 }
 
-// localSizes returns the sizes of the local files, unless one is truncated.
-func (s *Set) localSizes() (map[string]int64, error) {
-	sizes, err := s.files.sizes()
-	if err == nil {
-		err = s.log.checkSizes(sizes)
-	}
-	return sizes, s.checkLocal(err)
-}
-
-// flushLocal makes the local files durable, and returns their sizes. It also shows that the disk works: a dead disk
-// still lists its files from the kernel's cache.
-func (s *Set) flushLocal() (map[string]int64, error) {
-	sizes, err := s.localSizes()
-	if err != nil {
-		return nil, err
-	}
-	for name := range sizes {
-		if _, err := s.files.do(request{op: opFlush, name: name}); err != nil {
-			return nil, s.checkLocal(err)
-		}
-	}
-	return sizes, nil
-}
-
-// checkpoint empties the write-intent log. All changes must be durable on the mirror.
-func (s *Set) checkpoint() error {
-	if s.logPath == "" {
-		return nil
-	}
-	sizes, err := s.flushLocal()
-	if err != nil {
+// proveLocal shows that the local disk works, by a durable write: a dead disk still lists its files from the kernel's
+// cache.
+func (s *Set) proveLocal() error {
+	if _, err := s.local.check(); err != nil || s.local.bitmapFile == nil {
 		return err
 	}
-	log := s.log
-	if log == nil {
-		log = &intentLog{path: s.logPath}
+	if err := s.local.countFlush(s.local.flushes); err != nil {
+		return err
 	}
-	if err := log.reset(checkpoint{Epoch: s.epoch, Sizes: sizes}); err != nil {
-		return s.checkLocal(err)
-	}
-	s.log = log
-	return nil
+	return s.local.bitmapFile.SyncData()
 }

@@ -4,102 +4,260 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"maps"
 	"sync/atomic"
 	"time"
 
-	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 const (
-	responseTimeout = 20 * time.Second // for the mirror to respond to a request
-	recordLimit     = 5 * time.Second  // timeout for updating the caller's sync record; see Set
-	// after the record could not be changed, changes fail at once for this long, so that a queue drains quickly
+	recordTimeout = 10 * time.Second // for recording the mirror as stale
+	// After the record could not be changed, changes fail at once for this long, so that a queue drains quickly.
 	recordPause = time.Second
+	// maxUnflushed is how many bytes may wait for a flush, so that a working disk meets the timeouts. A small write
+	// counts as a block, because it may cost a seek.
+	maxUnflushed = 64 << 20
+	maxZero      = 4 << 30
 )
 
 // ErrClosed is the error of a Set that was closed, or whose local copy has failed.
 var ErrClosed = errors.New("volumemirror: closed")
 
 // Set applies changes to local files and to their mirror on another node. The caller keeps a durable record of whether
-// the mirror is "in sync" or "stale". It is safe for concurrent use, and makes one change at a time.
+// the mirror is "in sync" or "stale". It is safe for concurrent use.
 type Set struct {
-	files   Files
-	stale   func(context.Context) error
+	stale func(context.Context) error
+
+	// These need no lock, so that they can be read while the disk hangs.
 	closed  atomic.Bool
 	failure atomic.Pointer[error]
+	trusted atomic.Bool            // the record may say "in sync"
+	mirror  atomic.Pointer[mirror] // never nil
 
-	mu       sync.Mutex
-	link     *peer.Conn // connection to the mirror; nil if disconnected
-	equal    bool       // the mirror at link was compared in full
-	trusted  bool       // the record may say "in sync"
-	refused  error      // why the record could not be changed
-	retry    time.Time  // when changing the record is retried
-	frame    peer.Message
-	unsynced int  // bytes that Sync has sent since its last flush
-	diverged bool // the last Sync has left differences that no change explains
+	// The locks are taken in this order.
+	checkpointing lock.Mutex
+	flushing      lock.Mutex
+	mu            lock.Mutex // orders the changes, and guards all below
 
-	logPath string // path of the write-intent log; empty until Track is called
-	epoch   uint32
-	log     *intentLog // nil until the mirror of this epoch has been in sync
+	local            *replica
+	changes, flushed uint64 // counts the changes; and those that were flushed
+	unflushed        int
+	verified         bool      // a mirror has shown that the local copy is not outdated
+	refused          error     // why the record could not be changed
+	retry            time.Time // when changing the record is retried
 }
 
-// NewSet returns a set that is not connected. stale records that the mirror is stale. stale must fail if the mirror has
-// taken over, and must keep earlier attempts to record "in sync" from taking effect later.
+// mirror is the other copy during one connection.
+type mirror struct {
+	*link
+	Placement
+	begun uint64      // its last checkpoint before the connection
+	todo  regions     // where it may have differed when it was connected
+	sizes sizes       // of its files when it was connected
+	equal atomic.Bool // it is equal once it has applied what was sent
+}
+
+func (m *mirror) inSync() bool { return m.equal.Load() && m.err() == nil }
+
+func (m *mirror) disconnect(why error) {
+	if m.link != nil {
+		m.end(why)
+	}
+}
+
+// NewSet returns a set that has yet to be opened. stale records that the mirror is stale. stale must fail if the mirror
+// has taken over, and must keep earlier attempts to record "in sync" from taking effect later.
 func NewSet(files Files, stale func(context.Context) error) *Set {
-	return &Set{files: files, stale: stale, trusted: true}
+	s := &Set{stale: stale, local: newReplica(files), changes: 1}
+	s.trusted.Store(true)
+	s.mirror.Store(new(mirror))
+	return s
 }
 
-// Write writes at most 32 MiB to a file.
-func (s *Set) Write(ctx context.Context, name string, p []byte, offset int64) error {
-	return s.change(ctx, request{op: opWrite, name: name, offset: offset, data: p})
+// Write writes each of the buffers, which have at most 32 MiB, at its offset in a file. A batch waits for the bitmap at
+// most once. After an error, any part of the batch may have been written.
+func (s *Set) Write(ctx context.Context, name string, offsets []int64, buffers [][]byte) error {
+	changed := regions{}
+	for n, p := range buffers {
+		for at, blocks := range regionsOf(name, offsets[n], int64(len(p))) {
+			changed[at] |= blocks
+		}
+	}
+	return s.change(ctx, name, changed, func(f *openFile, m *mirror) error {
+		written := make([]int, len(buffers))
+		err := s.onDisk(func() (err error) {
+			for n := 0; n < len(buffers) && err == nil; n++ {
+				written[n], err = f.write(buffers[n], offsets[n])
+			}
+			return err
+		})
+		// The mirror gets exactly what the local file has got, so a full disk leaves the copies in sync.
+		for n, p := range buffers {
+			m.send(message{op: opWrite, name: name, offset: offsets[n], data: p[:written[n]]})
+			s.unflushed += max(written[n], blockSize)
+		}
+		return err
+	})
 }
 
-// Zero punches a hole in a file.
+// Zero punches a hole of at most 4 GiB in a file.
 func (s *Set) Zero(ctx context.Context, name string, offset, length int64) error {
-	return s.change(ctx, request{op: opZero, name: name, offset: offset, length: length})
+	return s.change(ctx, name, maps.Collect(regionsOf(name, offset, length)), func(f *openFile, m *mirror) error {
+		if err := s.onDisk(func() error { return f.zero(offset, length) }); err != nil {
+			m.disconnect(err) // the copies may differ
+			return err
+		}
+		m.send(message{op: opZero, name: name, offset: offset, length: length})
+		s.unflushed += blockSize
+		return nil
+	})
 }
 
-// Flush makes the changes of a file durable.
-func (s *Set) Flush(ctx context.Context, name string) error {
-	return s.change(ctx, request{op: opFlush, name: name})
+func (s *Set) change(ctx context.Context, name string, changed regions, apply func(*openFile, *mirror) error) error {
+	full := false
+	err := s.locked(ctx, func() error {
+		if err := s.requireMirrorOrStale(ctx); err != nil {
+			return err
+		}
+		var f *openFile
+		if err := s.onDisk(func() (err error) {
+			if f, err = s.local.file(name, 0); err != nil {
+				return err
+			}
+			return s.local.markDirty(changed, true)
+		}); err != nil {
+			return err
+		}
+		s.changes++
+		full = s.unflushed >= maxUnflushed
+		return apply(f, s.mirror.Load()) // a mirror that is being resynchronized gets the change too
+	})
+	if err == nil && full {
+		return s.Flush(ctx)
+	}
+	return err
+}
+
+// Flush makes all completed changes durable. Writes continue meanwhile, and callers that wait share the next flush.
+func (s *Set) Flush(ctx context.Context) error {
+	s.mu.Lock()
+	needed := s.changes
+	s.mu.Unlock()
+	s.flushing.Lock()
+	defer s.flushing.Unlock()
+	if s.flushed >= needed && !s.Closed() {
+		return nil
+	}
+	return s.flushBoth(ctx)
+}
+
+// flushBoth syncs both copies in parallel. The caller holds s.flushing.
+func (s *Set) flushBoth(ctx context.Context) error {
+	var covered uint64
+	var wait func() ([]byte, error)
+	if err := s.locked(ctx, func() error {
+		if err := s.requireMirrorOrStale(ctx); err != nil {
+			return err
+		}
+		m := s.mirror.Load()
+		next := flushCount{uint64(m.Epoch), s.local.flushes.count + 1}
+		if m.err() == nil { // counted here first, so that only a rollback or a power cut puts the mirror ahead
+			if err := s.onDisk(func() error { return s.local.countFlush(next) }); err != nil {
+				return err
+			}
+		}
+		covered, s.unflushed = s.changes, 0
+		wait = m.start(message{op: opFlush, offset: int64(next.epoch), length: int64(next.count)})
+		return nil
+	}); err != nil {
+		return err
+	}
+	if err := s.onDisk(s.local.sync); err != nil {
+		return err
+	}
+	_, missed := wait()
+	return s.locked(ctx, func() error {
+		if missed != nil {
+			if err := s.markStale(ctx); err != nil {
+				return err
+			}
+		}
+		s.flushed = covered
+		return nil
+	})
 }
 
 // Put creates a file of at most 32 MiB, atomically and durably.
 func (s *Set) Put(ctx context.Context, name string, data []byte) error {
-	return s.change(ctx, request{op: opPut, name: name, data: data})
+	return s.putOrRemove(ctx, message{op: opPut, name: name, data: data})
 }
 
 // Remove removes a file, durably. It is not an error if there is none.
 func (s *Set) Remove(ctx context.Context, name string) error {
-	return s.change(ctx, request{op: opRemove, name: name})
+	return s.putOrRemove(ctx, message{op: opRemove, name: name})
 }
 
-// InSync waits for the change in progress, and reports whether a mirror is connected, is in sync and responds. Call
-// it regularly: it also empties the write-intent log.
-func (s *Set) InSync() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.equal {
-		return false
-	}
-	_, err := s.call(request{op: opPing})
-	if err == nil && s.log != nil && len(s.log.dirty) > 0 && s.flushMirror() == nil {
-		_ = s.checkpoint() // a disk failure disconnects the mirror, and after any other error the log is still valid
-	}
-	return s.equal
+// putOrRemove changes the mirror first, because a caller that finds the local change made does not repeat it.
+func (s *Set) putOrRemove(ctx context.Context, request message) error {
+	s.flushing.Lock()
+	defer s.flushing.Unlock()
+	return s.locked(ctx, func() error {
+		if err := s.requireMirrorOrStale(ctx); err != nil {
+			return err
+		}
+		if err := s.onDisk(func() error { return s.local.markWhole(request.name) }); err != nil {
+			return err
+		}
+		m := s.mirror.Load()
+		if m.call(request) != nil {
+			if err := s.markStale(ctx); err != nil {
+				return err
+			}
+		}
+		err := s.onDisk(func() error { return s.local.putOrRemove(&request) })
+		if err != nil {
+			m.disconnect(err)
+		}
+		return err
+	})
 }
 
-// Close waits for the change that is under way, and makes all others fail. The record is left unchanged.
+// Close makes all operations fail, and waits for the change that is under way. The files may then be changed by others.
+// The record is left unchanged.
 func (s *Set) Close() {
 	s.closed.Store(true)
+	s.Disconnect()
+	s.flushing.Lock()
+	defer s.flushing.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.disconnect()
+	s.Disconnect() // Connect may have been under way
+	s.local.close()
 }
 
-// Closed reports whether the set is closed. The files may then be changed by others.
+// Disconnect ends the connection to the mirror.
+func (s *Set) Disconnect() { s.mirror.Load().disconnect(errDisconnected) }
+
+// Closed reports whether the set was closed, or its local copy has failed.
 func (s *Set) Closed() bool { return s.closed.Load() }
+
+// Status is the state of a set's connection.
+type Status struct {
+	Epoch     uint32 // of the last Placement
+	Connected bool
+	InSync    bool   // the mirror is connected, equal, and may be recorded as in sync
+	Problem   string // why the last connection has ended
+}
+
+// Status returns the state of the connection. It never waits.
+func (s *Set) Status() Status {
+	m := s.mirror.Load()
+	if err := m.err(); err != nil {
+		return Status{Epoch: m.Epoch, Problem: err.Error()}
+	}
+	return Status{Epoch: m.Epoch, Connected: true, InSync: m.equal.Load() && s.trusted.Load()}
+}
 
 func (s *Set) locked(ctx context.Context, f func() error) error {
 	s.mu.Lock()
@@ -113,100 +271,31 @@ func (s *Set) locked(ctx context.Context, f func() error) error {
 	return f()
 }
 
-// change changes the mirror first, so that no local read returns data that a mirror in sync lacks. The two flushes run
-// in parallel.
-func (s *Set) change(ctx context.Context, r request) error {
-	return s.locked(ctx, func() error {
-		if r.op == opFlush {
-			return s.flushBoth(ctx, r)
-		}
-		if err := s.log.record(r); err != nil {
-			return s.checkLocal(err)
-		}
-		if err := s.forward(ctx, r); err != nil {
-			return err
-		}
-		_, err := s.files.do(r)
-		if err != nil {
-			s.disconnect() // the files and the mirror differ
-		}
-		return s.checkLocal(err)
-	})
-}
-
-// flushBoth flushes the local file and the mirror in parallel. If the mirror fails, it records the mirror as stale only
-// after the local flush has succeeded.
-func (s *Set) flushBoth(ctx context.Context, r request) error {
-	var mirror sync.WaitGroup
-	if s.link != nil {
-		mirror.Go(func() { _, _ = s.call(r) }) // an error clears s.equal
-	}
-	_, err := s.files.do(r)
-	mirror.Wait()
-	if err != nil || s.equal {
-		return s.checkLocal(err)
+func (s *Set) requireMirrorOrStale(ctx context.Context) error {
+	if s.mirror.Load().inSync() {
+		return nil
 	}
 	return s.markStale(ctx)
 }
 
-// forward returns nil once the mirror has a change or is recorded as stale.
-func (s *Set) forward(ctx context.Context, r request) error {
-	// A mirror that Sync is still repairing is stale, but gets the change too.
-	if !s.equal {
-		if err := s.markStale(ctx); err != nil || s.link == nil {
-			return err
-		}
-	}
-	if _, err := s.call(r); err != nil {
-		return s.markStale(ctx)
-	}
-	return nil
-}
-
-// markStale ensures that the mirror is recorded as stale.
+// markStale ensures that the mirror is recorded as stale. The caller holds s.mu.
 func (s *Set) markStale(ctx context.Context) error {
-	if !s.trusted {
+	if !s.trusted.Load() {
 		return nil
 	}
 	if time.Now().Before(s.retry) {
 		return s.refused
 	}
-	if s.logPath != "" {
-		// Prove that the local disk works before giving up the mirror.
-		if _, err := s.flushLocal(); err != nil {
-			return err
-		}
+	if err := s.onDisk(s.proveLocal); err != nil {
+		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, recordLimit)
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	if err := s.stale(ctx); err != nil {
-		s.refused, s.retry = fmt.Errorf("volumemirror: record the mirror as stale: %w", err),
-			time.Now().Add(recordPause)
+		s.refused = fmt.Errorf("volumemirror: record the mirror as stale: %w", err)
+		s.retry = time.Now().Add(recordPause)
 		return s.refused
 	}
-	s.trusted = false
+	s.trusted.Store(false)
 	return nil
-}
-
-// call sends a request to the mirror, and disconnects the mirror after an error.
-func (s *Set) call(r request) (response []byte, err error) {
-	defer s.link.Expect(responseTimeout)()
-	s.frame = r.append(s.frame[:0])
-	if err = s.link.Send(s.frame); err == nil {
-		response, err = s.link.Receive(nil)
-	}
-	if cap(s.frame) > 2*extentSize {
-		s.frame = nil
-	}
-	if err != nil {
-		s.disconnect()
-	}
-	return response, err
-}
-
-func (s *Set) disconnect() {
-	if s.link != nil {
-		s.link.Close()
-	}
-	s.link, s.equal = nil, false
 }

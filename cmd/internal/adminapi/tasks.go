@@ -50,7 +50,9 @@ func (h *handler) performTask(ctx context.Context, name string) (TaskResult, err
 	counts, err := h.countTask(ctx, name)
 	var missing []MissingBody
 	if err == nil && name == "scrub" && !h.Node.ComputeOnly() {
-		missing, err = h.findMissing(ctx, counts)
+		if missing, err = h.findMissing(ctx, counts); err == nil {
+			err = h.scrubVolumes(ctx, counts)
+		}
 	}
 	if err != nil {
 		var known *errs.E
@@ -60,6 +62,15 @@ func (h *handler) performTask(ctx context.Context, name string) (TaskResult, err
 		return TaskResult{}, &errs.E{Op: "admin." + name, Kind: errs.Internal, Msg: name + " failed", Err: err}
 	}
 	return TaskResult{Task: name, Seconds: time.Since(start).Seconds(), Counts: counts, Missing: missing}, nil
+}
+
+// scrubVolumes scrubs the mirrored volumes of all hosts, and adds their counts if there are any.
+func (h *handler) scrubVolumes(ctx context.Context, counts map[string]int64) error {
+	c, err := h.Hosting.ScrubMirrors(ctx)
+	if c.Scrubbed+c.Skipped > 0 {
+		counts["volumes"], counts["volumesDiverged"], counts["volumesSkipped"] = c.Scrubbed, c.Diverged, c.Skipped
+	}
+	return err
 }
 
 // countTask runs one of the tasks of NewTasks and returns the counts of what it did.

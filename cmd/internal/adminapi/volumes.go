@@ -59,7 +59,7 @@ func mirrorProblem(d *records.Volume, hosts map[string]*records.Host) string {
 			d.ID, primary, mirror, resolve)
 	}
 	// The failover has swapped the roles: primary is now the former mirror.
-	return fmt.Sprintf("%s has failed over to its mirror on %s: check the disk of %s, and stop and start a paused instance",
+	return fmt.Sprintf("%s has failed over to its mirror on %s: check the disk of %s",
 		d.ID, primary, mirror)
 }
 

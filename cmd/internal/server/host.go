@@ -160,6 +160,7 @@ func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ superviso
 		Logger: s.log.With("part", "agent"), Kind: s.cfg.Hypervisor, MemoryMiB: s.cfg.HostMemory >> 20,
 		Overcommit: s.cfg.VCPUOvercommit, IAM: s.identity.iam, RoleRotation: s.cfg.RoleRotation,
 		ShutdownTimeout: s.cfg.GuestShutdown,
+		ScrubInterval:   s.cfg.ScrubInterval, ScrubRate: s.cfg.ScrubRate,
 		// Keeper is the command line of the fencing process: this binary's hidden "fence" command.
 		Address: s.host.calls.Address, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
 		Controllers: &s.controllers, ShareWarm: s.cfg.ShareWarmImages, Roles: s.node.Secrets(),

@@ -204,6 +204,7 @@ func (a *Agent) volumeServices() volume.Services {
 func (a *Agent) composeVolumes(files volume.Files) {
 	a.volumes = volume.New(volume.Config{
 		Host: a.cfg.Host, Compute: a.volumeServices(), Hypervisor: a.cfg.Hypervisor, Files: files,
+		ScrubInterval: a.cfg.ScrubInterval, ScrubRate: a.cfg.ScrubRate,
 		Workers: a.cfg.Parallel, Logger: a.log, Metrics: a.cfg.Controllers,
 	})
 }

@@ -104,6 +104,9 @@ type Config struct {
 	MeasureDisk func() (free, size int64, err error)
 	// SweepEvery is the interval at which unused files, VMs and network devices are looked for.
 	SweepEvery time.Duration
+	// ScrubInterval and ScrubRate apply to mirrored volumes; see volume.Config.
+	ScrubInterval time.Duration
+	ScrubRate     int64
 	// CheckEvery is the interval of status checks; see statuscheck.Config.
 	CheckEvery time.Duration
 

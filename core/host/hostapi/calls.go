@@ -98,12 +98,14 @@ type seenVolume struct {
 	PlacementEpoch, Layer uint32
 	Modification          records.Modification
 	Change                records.BackendChange `json:",omitzero"`
+	StaleMarks, Scrubs    uint32
 	Filling, Diverged     bool
 }
 
 func volumeReport(kind string, d *records.Volume) *Report {
 	return &Report{Kind: kind, Account: d.Account, ID: d.ID, Volume: seenVolume{
 		PlacementEpoch: d.PlacementEpoch, Layer: d.Layer, Filling: d.Filling, Diverged: d.Diverged,
+		StaleMarks: d.StaleMarks, Scrubs: d.ScrubsRequested,
 		Modification: records.Modification{Number: d.Modification.Number},
 	}}
 }
@@ -113,6 +115,7 @@ func (r *Report) volumeOn(host string) *records.Volume {
 	d.PlacementEpoch, d.Layer, d.Filling = seen.PlacementEpoch, seen.Layer, seen.Filling
 	d.Change = seen.Change
 	d.Modification, d.Diverged = seen.Modification, seen.Diverged
+	d.StaleMarks, d.ScrubsRequested = seen.StaleMarks, seen.Scrubs
 	return d
 }
 

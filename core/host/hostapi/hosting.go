@@ -131,6 +131,13 @@ func (h Hosting) MarkMirrorInSync(ctx context.Context, seen *records.Volume) err
 	return h.onOwnVolume(ctx, volumeReport(kindInSync, seen))
 }
 
+// MirrorCompared forwards the call to a storage node.
+func (h Hosting) MirrorCompared(ctx context.Context, seen *records.Volume, complete bool) error {
+	r := volumeReport(kindCompared, seen)
+	r.Flag = complete
+	return h.onOwnVolume(ctx, r)
+}
+
 // VolumeMoved forwards the call to a storage node.
 func (h Hosting) VolumeMoved(ctx context.Context, seen *records.Volume) error {
 	return h.onOwnVolume(ctx, volumeReport(kindMoved, seen))

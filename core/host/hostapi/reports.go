@@ -29,6 +29,7 @@ const (
 	kindPlace    = "PlaceVolume"
 	kindStale    = "MarkMirrorStale"
 	kindInSync   = "MarkMirrorInSync"
+	kindCompared = "MirrorCompared"
 	kindMoved    = "VolumeMoved"
 	kindLayer    = "LayerAdded"
 	kindNext     = "NextLayer"
@@ -143,6 +144,9 @@ func volumeKinds(c *controlplane.Services) map[string]reportKind {
 		}),
 		kindBackend: on(func(ctx context.Context, d *records.Volume, r *Report) error {
 			return h.ChangeBackend(ctx, d, records.ChangeStep(r.Number), r.Text)
+		}),
+		kindCompared: on(func(ctx context.Context, d *records.Volume, r *Report) error {
+			return h.MirrorCompared(ctx, d, r.Flag)
 		}),
 		kindLayer: on(func(ctx context.Context, d *records.Volume, r *Report) error {
 			return h.LayerAdded(ctx, d, uint32(r.Number))

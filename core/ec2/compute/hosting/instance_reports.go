@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/placement"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -94,6 +96,11 @@ func observe(tx *records.Tx, i *records.Instance, observation records.Observatio
 		}
 	case records.Stopped:
 		err = tx.Network().StopInstance(i.ID)
+	case records.Pending: // it is being restarted
+		// Without capacity on the mirror's host, the instance waits for its volumes to be copied back.
+		if _, err = placement.MoveOffFailedDisk(tx, i); errs.ReasonOf(err) == records.NoCapacity {
+			err = nil
+		}
 	}
 	return changed, err
 }

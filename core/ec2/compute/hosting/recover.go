@@ -139,6 +139,29 @@ func recoverInstance(tx *records.Tx, i *records.Instance, h *records.HostUsage) 
 	return observe(tx, i, records.Observation{Kind: records.ObservedCrashed, Boot: i.Boot, Text: hostRemoved})
 }
 
+// restartAfterFailover orders the guest of a volume that has just failed over to be powered off and started again. It
+// must never continue: the mirror may lack writes that the guest has not flushed.
+func restartAfterFailover(tx *records.Tx, d *records.Volume) error {
+	i, err := tx.InstanceOf(d)
+	if err != nil || i == nil || i.Host != d.MirrorHost || !i.Active() {
+		return err
+	}
+	if disk := i.Attachment(d.ID); disk == nil || disk.State == records.Attaching {
+		return nil
+	}
+	return tx.UpdateInstance(i.ID, func(i *records.Instance) error {
+		i.Force = true
+		if i.Desired != records.Running {
+			return nil
+		}
+		i.Desired, i.Restart, i.MoveTo = records.Stopped, !i.NoRecovery || i.State == records.Pending, ""
+		i.Enter(records.Stopping, tx.Now)
+		i.Reason = records.NewReason(records.ReasonInternal, "A volume of the instance has failed over to its mirror")
+		i.TransitionReason = i.Reason.Code
+		return nil
+	})
+}
+
 // orderRemovals tells the lost host of an instance to remove the files of the volumes whose records tx deletes. The
 // host would otherwise keep them as orphans.
 func orderRemovals(tx *records.Tx, i *records.Instance) {

@@ -26,26 +26,27 @@ func (s *Service) PlaceVolume(ctx context.Context, observed *records.Volume) (*r
 	})
 }
 
-// MarkMirrorStale records that a volume's mirror is out of date and must not be used. It commits even if nothing
-// changes, so that an earlier commit with an unknown outcome cannot take effect afterwards.
+// MarkMirrorStale records that a volume's mirror is out of date and must not be used. An earlier call of
+// MarkMirrorInSync with an unknown outcome cannot take effect afterwards.
 func (s *Service) MarkMirrorStale(ctx context.Context, observed *records.Volume) error {
 	ctx = withReserve(ctx)
 	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
 		d.InSync = false
+		d.StaleMarks++
 		return true, nil
 	})
 	return err
 }
 
-// MarkMirrorInSync records that the copy on observed.MirrorHost durably has every write, and records
-// observed.Diverged.
+// MarkMirrorInSync records that the copy on observed.MirrorHost durably has every write. It fails if the
+// mirror was replaced or marked stale since observed was read.
 func (s *Service) MarkMirrorInSync(ctx context.Context, observed *records.Volume) error {
 	ctx = withReserve(ctx)
 	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
-		if d.PlacementEpoch != observed.PlacementEpoch || d.MirrorHost == "" {
+		if d.PlacementEpoch != observed.PlacementEpoch || d.StaleMarks != observed.StaleMarks || d.MirrorHost == "" {
 			return false, records.HostsChangedError(d)
 		}
-		d.InSync, d.Diverged, d.FailedOver = true, observed.Diverged, false
+		d.InSync, d.FailedOver = true, false
 		return true, nil
 	})
 	return err
@@ -83,6 +84,7 @@ func (s *Service) ResolveMirror(ctx context.Context, account, id string, keepMir
 		}
 		// true treats the old primary copy as lost.
 		d.PromoteMirror(true)
+		d.DiscardMirror()
 		d.Error, d.FailedOver = "", true
 		tx.NotifyHost(i)
 		return true, nil

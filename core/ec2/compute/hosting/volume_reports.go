@@ -134,11 +134,11 @@ func (s *Service) reportVolume(
 // that case an in-sync mirror is promoted, if there is one. observed.Filling says whether a new volume still has to be
 // initialized from its snapshot.
 func (s *Service) VolumeCreated(ctx context.Context, observed *records.Volume, problem string) error {
-	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
+	return s.reportVolume(ctx, observed, func(tx *records.Tx, d *records.Volume) error {
 		if problem != "" && d.Protected() && d.PlacementEpoch == observed.PlacementEpoch {
 			d.PromoteMirror(true)
 			d.FailedOver = true
-			return nil
+			return restartAfterFailover(tx, d)
 		}
 		// The volume may have moved to another host and back.
 		if problem != "" && d.PlacementEpoch != observed.PlacementEpoch && !d.Creating {

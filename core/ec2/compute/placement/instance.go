@@ -123,7 +123,7 @@ func PlaceStart(tx *records.Tx, i *records.Instance) error {
 		}
 		return records.NoCapacityError(i, "the host that has its volumes is lost")
 	}
-	if left, err := moveOffFailedDisk(tx, i); left || err != nil {
+	if left, err := MoveOffFailedDisk(tx, i); left || err != nil {
 		return err
 	}
 	h, err := hostFor(tx, i, i.Host)

@@ -45,12 +45,11 @@ func failoverHost(volumes []*records.Volume, i *records.Instance) string {
 	return ""
 }
 
-// moveOffFailedDisk reassigns a starting instance to the host of its mirrors if its own host's disk has failed. It
+// MoveOffFailedDisk reassigns a starting instance to the host of its mirrors if its own host's disk has failed. It
 // reports false if the instance stays, and then waits for its volumes to be copied back.
-func moveOffFailedDisk(tx *records.Tx, i *records.Instance) (bool, error) {
+func MoveOffFailedDisk(tx *records.Tx, i *records.Instance) (bool, error) {
 	all, err := tx.VolumesOf(i)
-	diverged := slices.ContainsFunc(all, func(d *records.Volume) bool { return d.Diverged })
-	if err != nil || diverged || failoverHost(all, i) == "" {
+	if err != nil || failoverHost(all, i) == "" {
 		return false, records.IgnoreNotFound(err)
 	}
 	return TakeOver(tx, i)

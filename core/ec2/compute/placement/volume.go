@@ -132,7 +132,8 @@ func PlaceVolume(tx *records.Tx, d *records.Volume, i *records.Instance) (err er
 	}
 	hosts, err := ReadHosts(tx.View, d.Host, d.MirrorHost, together)
 	switch {
-	case err != nil, d.Error != "", d.Deleting, d.Diverged: // keep the mirror: it may be the only good copy
+	// Keep the mirror: it may be the only good copy.
+	case err != nil, d.Error != "", d.Deleting, d.Diverged && !hosts[d.MirrorHost].Removed:
 	case d.Mirrored && d.Change.Attempt != 0 && d.Change.To == records.BackendLocal: // it is giving up its mirror
 	// The volume follows its instance. true marks the copy as the destination of a volume move.
 	case i != nil && i.Host != d.Host:

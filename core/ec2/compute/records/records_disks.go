@@ -81,6 +81,12 @@ type Mirror struct {
 	InSync         bool   `msg:"sy,omitempty"` // the mirror has all that was written
 	Moving         bool   `msg:"mv,omitempty"` // the volume moves to MirrorHost, without an instance
 	PlacementEpoch uint32 `msg:"tu,omitempty"` // counts the changes of Host and MirrorHost
+	RebuildEpoch   uint32 `msg:"rb,omitempty"` // the PlacementEpoch at which the mirror's content was last given up
+	StaleMarks     uint32 `msg:"sm,omitempty"` // counts how often the mirror was recorded as stale
+
+	Scrubbed        int64  `msg:"sct,omitempty"` // when the copies were last compared in full, in Unix milliseconds
+	ScrubsRequested uint32 `msg:"scr,omitempty"` // counts the operator's requests
+	ScrubsDone      uint32 `msg:"scd,omitempty"` // ScrubsRequested when the last complete scrub began
 
 	// Diverged indicates that the copies differ where nothing was written. Both are kept until the operator chooses
 	// one.

@@ -49,13 +49,17 @@ func (m *Mirror) SetMirrorHost(host string, moving bool) {
 func (m *Mirror) DiscardMirror() {
 	m.InSync, m.Diverged, m.FailedOver = false, false, false
 	m.PlacementEpoch++
+	m.RebuildEpoch = m.PlacementEpoch
 }
 
+// ScrubPending reports whether the operator is waiting for a scrub of the volume.
+func (m *Mirror) ScrubPending() bool { return m.ScrubsDone != m.ScrubsRequested }
+
 // PromoteMirror makes the host of the mirror the host of the volume. A mirrored volume keeps its previous host as the
-// mirror. lost indicates that the files on the previous host can no longer be relied on.
+// mirror. lost indicates that the files on the previous host may lack writes. Diverged copies stay diverged.
 func (d *Volume) PromoteMirror(lost bool) {
 	d.Host, d.MirrorHost, d.InSync, d.Moving = d.MirrorHost, d.Host, !lost, false
-	d.Diverged, d.FailedOver = d.Diverged && !lost, false
+	d.FailedOver = false
 	d.PlacementEpoch++
 	if !d.Mirrored {
 		d.SetMirrorHost("", false)

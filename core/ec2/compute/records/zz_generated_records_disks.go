@@ -3069,8 +3069,8 @@ func (z Tier) Msgsize() (s int) {
 func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(49)
-	var zb0001Mask uint64 /* 49 bits */
+	zb0001Len := uint32(54)
+	var zb0001Mask uint64 /* 54 bits */
 	_ = zb0001Mask
 	if z.IOPS == 0 {
 		zb0001Len--
@@ -3132,93 +3132,113 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Diverged == false {
+	if z.RebuildEpoch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.FailedOver == false {
+	if z.StaleMarks == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.Image == "" {
+	if z.Scrubbed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Snapshot == "" {
+	if z.ScrubsRequested == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Overlay == false {
+	if z.ScrubsDone == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000000
+	}
+	if z.Diverged == false {
+		zb0001Len--
+		zb0001Mask |= 0x10000000
+	}
+	if z.FailedOver == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.FastRestored == false {
+	if z.Image == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.Filling == false {
+	if z.Snapshot == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.FillRate == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x100000000
-	}
-	if z.FilledPercent == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x200000000
-	}
-	if z.FillError == "" {
+	if z.Overlay == false {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.Creating == false {
+	if z.FastRestored == false {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if z.HasFiles == false {
+	if z.Filling == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
 	}
-	if z.Error == "" {
+	if z.FillRate == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000
 	}
-	if z.Deleting == false {
+	if z.FilledPercent == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000000
 	}
-	if z.Recycled == false {
+	if z.FillError == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8000000000
 	}
-	if z.Layer == 0 {
+	if z.Creating == false {
+		zb0001Len--
+		zb0001Mask |= 0x10000000000
+	}
+	if z.HasFiles == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000000000
 	}
-	if z.Top == 0 {
+	if z.Error == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000000000
 	}
-	if z.Bottom == 0 {
+	if z.Deleting == false {
 		zb0001Len--
 		zb0001Mask |= 0x80000000000
 	}
-	if z.PendingSnapshots == nil {
+	if z.Recycled == false {
 		zb0001Len--
 		zb0001Mask |= 0x100000000000
 	}
-	if z.Unmerged == false {
+	if z.Layer == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000000000
 	}
-	if z.Copy == 0 {
+	if z.Top == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000000000
 	}
-	if z.Change.IsZero() {
+	if z.Bottom == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000000
+	}
+	if z.PendingSnapshots == nil {
+		zb0001Len--
+		zb0001Mask |= 0x2000000000000
+	}
+	if z.Unmerged == false {
+		zb0001Len--
+		zb0001Mask |= 0x8000000000000
+	}
+	if z.Copy == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000000000000
+	}
+	if z.Change.IsZero() {
+		zb0001Len--
+		zb0001Mask |= 0x20000000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3332,21 +3352,46 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendUint32(o, z.PlacementEpoch)
 		}
 		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+			// string "rb"
+			o = append(o, 0xa2, 0x72, 0x62)
+			o = msgp.AppendUint32(o, z.RebuildEpoch)
+		}
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+			// string "sm"
+			o = append(o, 0xa2, 0x73, 0x6d)
+			o = msgp.AppendUint32(o, z.StaleMarks)
+		}
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+			// string "sct"
+			o = append(o, 0xa3, 0x73, 0x63, 0x74)
+			o = msgp.AppendInt64(o, z.Scrubbed)
+		}
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+			// string "scr"
+			o = append(o, 0xa3, 0x73, 0x63, 0x72)
+			o = msgp.AppendUint32(o, z.ScrubsRequested)
+		}
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+			// string "scd"
+			o = append(o, 0xa3, 0x73, 0x63, 0x64)
+			o = msgp.AppendUint32(o, z.ScrubsDone)
+		}
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "dv"
 			o = append(o, 0xa2, 0x64, 0x76)
 			o = msgp.AppendBool(o, z.Diverged)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "fo"
 			o = append(o, 0xa2, 0x66, 0x6f)
 			o = msgp.AppendBool(o, z.FailedOver)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "im"
 			o = append(o, 0xa2, 0x69, 0x6d)
 			o = msgp.AppendString(o, z.Image)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "sn"
 			o = append(o, 0xa2, 0x73, 0x6e)
 			o = msgp.AppendString(o, z.Snapshot)
@@ -3365,57 +3410,57 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "From")
 			return
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "ov"
 			o = append(o, 0xa2, 0x6f, 0x76)
 			o = msgp.AppendBool(o, z.Overlay)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "fa"
 			o = append(o, 0xa2, 0x66, 0x61)
 			o = msgp.AppendBool(o, z.FastRestored)
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "fi"
 			o = append(o, 0xa2, 0x66, 0x69)
 			o = msgp.AppendBool(o, z.Filling)
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
 			// string "ra"
 			o = append(o, 0xa2, 0x72, 0x61)
 			o = msgp.AppendInt(o, z.FillRate)
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "fd"
 			o = append(o, 0xa2, 0x66, 0x64)
 			o = msgp.AppendInt(o, z.FilledPercent)
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendString(o, z.FillError)
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
 			// string "cg"
 			o = append(o, 0xa2, 0x63, 0x67)
 			o = msgp.AppendBool(o, z.Creating)
 		}
-		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
 			// string "md"
 			o = append(o, 0xa2, 0x6d, 0x64)
 			o = msgp.AppendBool(o, z.HasFiles)
 		}
-		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
 			// string "er"
 			o = append(o, 0xa2, 0x65, 0x72)
 			o = msgp.AppendString(o, z.Error)
 		}
-		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
 			// string "dl"
 			o = append(o, 0xa2, 0x64, 0x6c)
 			o = msgp.AppendBool(o, z.Deleting)
 		}
-		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000000) == 0 { // if not omitted
 			// string "rc"
 			o = append(o, 0xa2, 0x72, 0x63)
 			o = msgp.AppendBool(o, z.Recycled)
@@ -3427,22 +3472,22 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Modification")
 			return
 		}
-		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000000) == 0 { // if not omitted
 			// string "ly"
 			o = append(o, 0xa2, 0x6c, 0x79)
 			o = msgp.AppendUint32(o, z.Layer)
 		}
-		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000000) == 0 { // if not omitted
 			// string "tp"
 			o = append(o, 0xa2, 0x74, 0x70)
 			o = msgp.AppendUint32(o, z.Top)
 		}
-		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
 			// string "bo"
 			o = append(o, 0xa2, 0x62, 0x6f)
 			o = msgp.AppendUint32(o, z.Bottom)
 		}
-		if (zb0001Mask & 0x100000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000000) == 0 { // if not omitted
 			// string "pe"
 			o = append(o, 0xa2, 0x70, 0x65)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.PendingSnapshots)))
@@ -3461,17 +3506,17 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "LastSnapshot")
 			return
 		}
-		if (zb0001Mask & 0x400000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000000) == 0 { // if not omitted
 			// string "um"
 			o = append(o, 0xa2, 0x75, 0x6d)
 			o = msgp.AppendBool(o, z.Unmerged)
 		}
-		if (zb0001Mask & 0x800000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000000) == 0 { // if not omitted
 			// string "cp"
 			o = append(o, 0xa2, 0x63, 0x70)
 			o = msgp.AppendUint32(o, z.Copy)
 		}
-		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000000) == 0 { // if not omitted
 			// string "bc"
 			o = append(o, 0xa2, 0x62, 0x63)
 			o, err = z.Change.MarshalMsg(o)
@@ -3659,6 +3704,36 @@ func (z *Volume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.PlacementEpoch, bts, err = msgp.ReadUint32Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "PlacementEpoch")
+				return
+			}
+		case "rb":
+			z.RebuildEpoch, bts, err = msgp.ReadUint32Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RebuildEpoch")
+				return
+			}
+		case "sm":
+			z.StaleMarks, bts, err = msgp.ReadUint32Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "StaleMarks")
+				return
+			}
+		case "sct":
+			z.Scrubbed, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Scrubbed")
+				return
+			}
+		case "scr":
+			z.ScrubsRequested, bts, err = msgp.ReadUint32Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ScrubsRequested")
+				return
+			}
+		case "scd":
+			z.ScrubsDone, bts, err = msgp.ReadUint32Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ScrubsDone")
 				return
 			}
 		case "dv":
@@ -3852,7 +3927,7 @@ func (z *Volume) Msgsize() (s int) {
 	for za0001 := range z.OtherInstances {
 		s += msgp.StringPrefixSize + len(z.OtherInstances[za0001])
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.Pool) + 3 + msgp.Uint32Size + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MirrorHost) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Image) + 3 + msgp.StringPrefixSize + len(z.Snapshot) + 3 + z.Base.Msgsize() + 3 + z.From.Msgsize() + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.FillError) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Error) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + z.Modification.Msgsize() + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.StringPrefixSize + len(z.Pool) + 3 + msgp.Uint32Size + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MirrorHost) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 4 + msgp.Int64Size + 4 + msgp.Uint32Size + 4 + msgp.Uint32Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Image) + 3 + msgp.StringPrefixSize + len(z.Snapshot) + 3 + z.Base.Msgsize() + 3 + z.From.Msgsize() + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.FillError) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Error) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + z.Modification.Msgsize() + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.PendingSnapshots {
 		s += z.PendingSnapshots[za0002].Msgsize()
 	}

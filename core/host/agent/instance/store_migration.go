@@ -232,22 +232,17 @@ func (st *Store) sendDirectory(ctx context.Context, i *records.Instance) error {
 	if err != nil {
 		return err
 	}
-	if _, err = c.Receive(nil); err == nil {
-		err = c.Send(console)
-	}
-	if err != nil {
-		c.Close()
+	defer c.Close()
+	if _, err := c.Receive(nil); err != nil {
 		return err
 	}
-	if !i.Hibernated {
-		defer c.Close()
-		_, err := c.Receive(nil)
+	if err := c.Send(console); err != nil {
 		return err
 	}
-	noRecord := func(context.Context) error { return nil } // nothing to record until the migration commits
-	set := volumemirror.NewSet(st.memoryFiles(i.ID), noRecord)
-	defer set.Close()
-	return set.Sync(ctx, c, nil, func(context.Context, bool) error { return nil })
+	if _, err := c.Receive(nil); err != nil || !i.Hibernated {
+		return err
+	}
+	return volumemirror.Copy(ctx, st.memoryFiles(i.ID), c.Stream(), nil)
 }
 
 func (st *Store) receiveDirectory(_ context.Context, c *peer.Conn, i *records.Instance, h hypervisor.Hardware) error {
@@ -264,7 +259,10 @@ func (st *Store) receiveDirectory(_ context.Context, c *peer.Conn, i *records.In
 	if err := errors.Join(st.saveHardware(i.ID, h), hostfs.Sync(st.cfg.Dir.Instances())); err != nil {
 		return err
 	}
-	return st.memoryFiles(i.ID).Serve(c)
+	if err := c.Send(nil); err != nil {
+		return err
+	}
+	return st.memoryFiles(i.ID).Serve(c.Stream())
 }
 
 // frames is a byte stream carried in a call's frames. An empty frame marks EOF.

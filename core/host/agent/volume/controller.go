@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -26,11 +27,15 @@ type Config struct {
 	Hypervisor hypervisor.Driver
 	Files      Files
 	Workers    int // how many volumes are frozen, resized or deleted at a time
-	Logger     *slog.Logger
-	Metrics    *controller.Metrics
+	// ScrubInterval is the time between two scrubs of a mirrored volume; 0 means only on request. ScrubRate is their
+	// limit in bytes per second; 0 means none.
+	ScrubInterval time.Duration
+	ScrubRate     int64
+	Logger        *slog.Logger
+	Metrics       *controller.Metrics
 }
 
-// Controller reconciles the volumes of a host. Each volume is a key in three queues, so that it can be frozen again or
+// Controller reconciles the volumes of a host. Each volume is a key in several queues, so that it can be frozen again or
 // resized while a snapshot is stored or its mirror is synchronized.
 type Controller struct {
 	cfg      Config
@@ -42,6 +47,7 @@ type Controller struct {
 	syncing   keylock.Locks             // keyed by volume; held while its mirror is synchronized
 	uploads   *controller.FairSemaphore // limits how many snapshots are stored at a time
 	quiescing *controller.FairSemaphore // limits how many guests are frozen at a time
+	scrubbing *controller.FairSemaphore // limits how many volumes are scrubbed at a time
 
 	// For changes of backend.
 	guests    keylock.Locks             // see LockGuest
@@ -49,6 +55,7 @@ type Controller struct {
 	unsettled sync.Map                  // the *records.Volume of each attempt whose outcome is unknown, by ID
 	failures  sync.Map                  // how many attempts in a row have failed, by volume ID
 
+	scrubs                      *controller.Controller[ID]
 	thaws                       *controller.Controller[guest]
 	volumes, snapshots, mirrors *controller.Controller[ID]
 	placement, departures       *controller.Controller[controller.Singleton]
@@ -69,6 +76,8 @@ func New(cfg Config) *Controller {
 		stale = append(stale, controller.Resync(mirrorCheck, c.listStaleMirrors))
 	}
 	c.mirrors = c.newQueue("volume-mirror", withoutWorkerSlot(c.reconcileMirror), nil, stale...)
+	c.scrubbing = controller.NewFairSemaphore(1, controller.SpareSlots)
+	c.scrubs = c.newQueue("volume-scrub", withoutWorkerSlot(c.reconcileScrub), nil)
 	c.placement = c.newJob("volume-placement", c.enqueueMirrors)
 	c.departures = c.newJob("volume-departure", c.removeDeparted)
 	return c
@@ -112,7 +121,7 @@ func withoutWorkerSlot(f step) step {
 
 // Run does the background work until ctx is done.
 func (c *Controller) Run(ctx context.Context) {
-	controller.RunTogether(ctx, c.volumes, c.snapshots, c.mirrors, c.placement, c.departures, c.thaws)
+	controller.RunTogether(ctx, c.volumes, c.snapshots, c.mirrors, c.scrubs, c.placement, c.departures, c.thaws)
 }
 
 // Enqueue schedules a reconcile of a volume, its snapshots and its mirror. An urgent call cancels the backoff.
@@ -120,6 +129,7 @@ func (c *Controller) Enqueue(id ID, urgent bool) {
 	c.volumes.Enqueue(id, urgent)
 	c.snapshots.Enqueue(id, urgent)
 	c.mirrors.Enqueue(id, urgent)
+	c.scrubs.Enqueue(id, urgent)
 }
 
 // EnqueueAll enqueues every volume that has work on this host.

@@ -25,10 +25,12 @@ type Hosting interface {
 	LayerAdded(ctx context.Context, seen *records.Volume, n uint32) error
 	MarkMirrorInSync(ctx context.Context, seen *records.Volume) error
 	MarkMirrorStale(ctx context.Context, seen *records.Volume) error
+	MirrorCompared(ctx context.Context, seen *records.Volume, complete bool) error
 	NextLayer(ctx context.Context, seen *records.Volume) (n uint32, err error)
 	ObsoleteVolumeRemoved(ctx context.Context, host, id string, token kv.Index) error
 	ObsoleteVolumes(ctx context.Context, host string) (map[string]kv.Index, error)
 	PlaceVolume(ctx context.Context, seen *records.Volume) (*records.Volume, error)
+	Report(ctx context.Context, account, id string, o records.Observation) error
 	Volume(ctx context.Context, account, id string) (*records.Volume, error)
 	VolumeAccount(ctx context.Context, host, id string) (string, error)
 	VolumeCreated(ctx context.Context, seen *records.Volume, problem string) error

@@ -42,6 +42,8 @@ type Files interface {
 	storeSnapshot(ctx context.Context, s *stack, f records.Freeze) error
 	// syncMirror brings the mirror of a volume in sync, and records that.
 	syncMirror(ctx context.Context, v *records.Volume) error
+	// scrub compares a volume with its mirror at rate bytes per second, or 0 for no limit, and records the result.
+	scrub(ctx context.Context, v *records.Volume, rate int64) error
 	// staleMirrors returns the open volumes whose mirrors are not in sync or do not respond.
 	staleMirrors() []string
 	// list returns the names of all files, in order.

@@ -16,9 +16,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/vm"
+	"github.com/aureole-cloud/aureole/core/host/agent/volumeio"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
-	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
 // The layers of a volume
@@ -105,7 +105,7 @@ type stack struct {
 
 	// For a mirrored volume: the socket through which its files are opened, and the handle for modifying them.
 	through string
-	mirror  *volumemirror.Set
+	mirror  *volumeio.Volume
 }
 
 // layersOf finds the layers of a volume.

@@ -16,10 +16,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/keylock"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/vm"
+	"github.com/aureole-cloud/aureole/core/host/agent/volumeio"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 	"github.com/aureole-cloud/aureole/storage/peer"
-	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
 // StoreConfig holds the dependencies and settings of a Store.
@@ -50,6 +50,7 @@ type Store struct {
 	reporter reporter
 	lifetime context.Context // for connections that outlive the call that opens them
 	work     sync.WaitGroup
+	helper   *volumeio.Client
 	socket   string // NBD socket for snapshots and mirrored layers; empty if there is none
 
 	// roles locks a volume while its mirror is received or removed, and while its volumemirror.Set is created. So a
@@ -58,8 +59,9 @@ type Store struct {
 	transfers *controller.FairSemaphore // limits how many volumes are compared with another host at a time
 
 	mu       sync.Mutex
-	sets     map[string]*volumemirror.Set // sets of the mirrored volumes of this host
-	arriving map[string]*records.Volume   // the volumes of VMs that are being started by a live migration
+	rounds   int                         // counts the calls of staleMirrors
+	sets     map[string]*volumeio.Volume // sets of the mirrored volumes of this host
+	arriving map[string]*records.Volume  // the volumes of VMs that are being started by a live migration
 }
 
 // OpenStore creates the directory of volumes, and removes the incomplete files that a crash has left. The [Store] works
@@ -73,21 +75,21 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 		return nil, fmt.Errorf("clean up the volume directory: %w", err)
 	}
 	if err := os.MkdirAll(cfg.Dir.IntentLogs(), 0o700); err != nil {
-		return nil, fmt.Errorf("create the directory for write-intent logs: %w", err)
+		return nil, fmt.Errorf("create the directory for write-intent bitmaps: %w", err)
 	}
-	return &Store{
+	st := &Store{
 		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger}, lifetime: life,
 		transfers: diskfile.NewTransfers(),
-		sets:      map[string]*volumemirror.Set{}, arriving: map[string]*records.Volume{},
-	}, nil
+		sets:      map[string]*volumeio.Volume{}, arriving: map[string]*records.Volume{},
+	}
+	st.helper = volumeio.NewClient(life, volumeio.Config{Dir: cfg.Dir.VolumeIO(), Stale: st.markStale, Activate: st.activate})
+	return st, nil
 }
 
-// Close waits for the exports to end, and closes the connections to mirrors. The [Store]'s life must be done.
+// Close waits for the exports of snapshots to end. Mirrored volumes stay open. The [Store]'s life must be done.
 func (st *Store) Close() {
 	st.work.Wait()
-	for id := range st.allSets() {
-		st.closeMirror(id)
-	}
+	st.helper.Wait()
 }
 
 // Disk returns a volume as a disk for a VM. It creates the volume's files if the volume never had any. The caller holds
@@ -192,7 +194,9 @@ func (st *Store) list() (names []string, err error) {
 }
 
 func (st *Store) remove(id string) error {
-	st.closeMirror(id)
+	if err := st.closeMirror(id); err != nil {
+		return err
+	}
 	names, err := st.filesOf(id)
 	for _, name := range names {
 		err = errors.Join(err, hostfs.Remove(filepath.Join(st.cfg.Dir.Volumes(), name)))

@@ -110,8 +110,7 @@ func (st *Store) removeSpare(ctx context.Context, v *records.Volume) error {
 	}
 	if v.Mirrored {
 		s.mirror, err = st.mirrorOf(ctx, v)
-	} else {
-		st.closeMirror(v.ID)
+	} else if err = st.closeMirror(v.ID); err == nil {
 		err = hostfs.Remove(st.intentLogPath(v.ID))
 	}
 	if err != nil {

@@ -4,22 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/host/agent/volumeio"
 	"github.com/aureole-cloud/aureole/hypervisor/nbd"
 	"github.com/aureole-cloud/aureole/storage/platform"
-	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
 // maxSocketPath is the limit of Linux for the path of a socket, in bytes.
@@ -63,7 +61,7 @@ func (st *Store) StartExports() error {
 			}
 			st.work.Go(func() {
 				if err := st.serveExport(ctx, conn.(*net.UnixConn)); err != nil && ctx.Err() == nil {
-					st.log.Warn("a connection for a snapshot has failed", "err", err)
+					st.log.Warn("an NBD connection has failed", "err", err)
 				}
 			})
 		}
@@ -71,33 +69,49 @@ func (st *Store) StartExports() error {
 	return nil
 }
 
-// serveExport serves a connection. An emulator may open only the volumes that are attached to its instance.
+// serveExport serves a snapshot on a connection, or passes the connection for a mirrored file to the helper process.
 func (st *Store) serveExport(ctx context.Context, conn *net.UnixConn) error {
-	uid, err := platform.PeerUser(conn)
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	name, err := nbd.Negotiate(conn)
 	if err != nil {
-		return errors.Join(err, conn.Close())
+		return err
 	}
-	return nbd.Serve(ctx, conn, func(ctx context.Context, name string) (nbd.Export, error) {
-		if int(uid) != os.Geteuid() { // the agent's own user, for qemu tools, may open any export
-			id, _, _ := strings.Cut(filepath.Base(name), ".")
-			v, err := st.exported(ctx, id)
-			if err != nil {
-				return nil, err
-			}
-			if v == nil ||
-				!slices.ContainsFunc(v.Instances(), func(i string) bool { return st.cfg.Hypervisor.RunsAs(i, uid) }) {
-				return nil, fmt.Errorf("the user %d is not the emulator of an instance that has the volume %.64q",
-					uid, id)
-			}
-		}
-		return st.openExport(ctx, name)
-	})
+	var snapshot nbd.Export
+	switch err = st.authorizeExport(ctx, conn, name); {
+	case err != nil:
+	case filepath.IsAbs(name):
+		err = st.exportLayer(ctx, conn, filepath.Base(name))
+	default:
+		snapshot, err = st.openSnapshot(ctx, name)
+	}
+	if err != nil {
+		return errors.Join(err, nbd.Refuse(conn))
+	}
+	if snapshot == nil {
+		return nil
+	}
+	return nbd.Transmit(ctx, conn, snapshot)
 }
 
-func (st *Store) openExport(ctx context.Context, volume string) (nbd.Export, error) {
-	if filepath.IsAbs(volume) {
-		return st.openLayer(ctx, volume)
+// authorizeExport lets an emulator open only the volumes that are attached to its instance.
+func (st *Store) authorizeExport(ctx context.Context, conn *net.UnixConn, name string) error {
+	uid, err := platform.PeerUser(conn)
+	if err != nil || int(uid) == os.Geteuid() { // the agent's own user, for qemu tools, may open any export
+		return err
 	}
+	id, _, _ := strings.Cut(filepath.Base(name), ".")
+	v, err := st.exported(ctx, id)
+	if err != nil {
+		return err
+	}
+	if v == nil || !slices.ContainsFunc(v.Instances(), func(i string) bool { return st.cfg.Hypervisor.RunsAs(i, uid) }) {
+		return fmt.Errorf("the user %d is not the emulator of an instance that has the volume %.64q", uid, id)
+	}
+	return nil
+}
+
+func (st *Store) openSnapshot(ctx context.Context, volume string) (nbd.Export, error) {
 	v, err := st.exported(ctx, volume)
 	if err != nil {
 		return nil, err
@@ -133,91 +147,21 @@ func (st *Store) exported(ctx context.Context, id string) (*records.Volume, erro
 	return st.cfg.Compute.Hosting.VolumeWithWork(ctx, st.cfg.Host, id)
 }
 
-// openLayer exports a file of a mirrored volume.
-func (st *Store) openLayer(ctx context.Context, path string) (nbd.Export, error) {
-	name := filepath.Base(path)
+// exportLayer has the helper process serve a file of a mirrored volume.
+func (st *Store) exportLayer(ctx context.Context, conn *net.UnixConn, name string) error {
 	id, _, _ := strings.Cut(name, ".")
 	v, err := st.exported(ctx, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if v == nil || !v.Exported() {
-		return nil, fmt.Errorf("%.64q is not a mirrored volume of this host", id)
+		return fmt.Errorf("%.64q is not a mirrored volume of this host", id)
 	}
-	l := &layer{store: st, volume: v, name: name}
+	var set *volumeio.Volume
 	if v.Host == st.cfg.Host {
-		err = l.change(ctx, func(set *volumemirror.Set) error {
-			set.InSync() // waits for the last write of a client that is gone
-			return nil
-		})
-	}
-	if err == nil {
-		l.file, err = os.Open(filepath.Join(st.cfg.Dir.Volumes(), name))
-	}
-	return l, err
-}
-
-// layer is a file of a mirrored volume. It implements nbd.Writable.
-type layer struct {
-	store  *Store
-	volume *records.Volume
-	name   string
-	file   *os.File
-	set    atomic.Pointer[volumemirror.Set] // set once; for a VM that migrated here, nil until its first write
-}
-
-// Size returns a size larger than any layer needs, because an NBD export cannot grow.
-func (*layer) Size() int64 { return 1 << 47 }
-
-// Extent reports the whole range as data; the file format knows where the holes are.
-func (*layer) Extent(_ context.Context, _, limit int64) (int64, bool, error) { return limit, true, nil }
-
-func (l *layer) Read(_ context.Context, p []byte, offset int64) error {
-	n, err := l.file.ReadAt(p, offset)
-	set := l.set.Load()
-	if set != nil && err != nil && !errors.Is(err, io.EOF) {
-		set.ReadFailed(err)
-	}
-	// Check after the read: once the set is closed, another host may be overwriting the file.
-	if set != nil && set.Closed() {
-		return volumemirror.ErrClosed
-	}
-	clear(p[n:])
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return err
-}
-
-func (l *layer) Write(ctx context.Context, p []byte, offset int64) error {
-	return l.change(ctx, func(set *volumemirror.Set) error { return set.Write(ctx, l.name, p, offset) })
-}
-
-// Trim punches a hole.
-func (l *layer) Trim(ctx context.Context, offset, length int64) error {
-	return l.change(ctx, func(set *volumemirror.Set) error { return set.Zero(ctx, l.name, offset, length) })
-}
-
-// Flush syncs the file on both hosts.
-func (l *layer) Flush(ctx context.Context) error {
-	return l.change(ctx, func(set *volumemirror.Set) error { return set.Flush(ctx, l.name) })
-}
-
-func (l *layer) Close() error { return l.file.Close() }
-
-func (l *layer) change(ctx context.Context, f func(*volumemirror.Set) error) error {
-	if l.set.Load() == nil {
-		set, err := l.store.mirrorOf(ctx, l.volume)
-		if err != nil {
+		if set, err = st.mirrorOf(ctx, v); err != nil {
 			return err
 		}
-		l.set.CompareAndSwap(nil, set)
 	}
-	err := f(l.set.Load())
-	// These errors are expected, because the emulator of a migrated guest flushes when it exits.
-	left := errors.Is(err, ErrNotOnHost) || errors.Is(err, volumemirror.ErrClosed)
-	if err != nil && ctx.Err() == nil && !left {
-		l.store.log.Warn("a mirrored volume cannot be written", "volume", l.volume.ID, "err", err)
-	}
-	return err
+	return st.helper.Export(ctx, st.sourceOf(v), set, name, conn)
 }

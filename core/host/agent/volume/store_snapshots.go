@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/vm"
+	"github.com/aureole-cloud/aureole/core/host/agent/volumeio"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 	"github.com/aureole-cloud/aureole/storage/volumemirror"
@@ -90,6 +91,9 @@ func (st *Store) mergeStep(ctx context.Context, s *stack) (done bool, err error)
 	if at < 1 || s.Unfrozen() != nil || len(s.PendingSnapshots) > 0 && s.numbers[at] >= s.LastSnapshot.Layer {
 		return true, nil
 	}
+	if err := st.verifyLayer(ctx, s, s.paths[at]); err != nil {
+		return false, fmt.Errorf("%w: %s: %w", errNotMerged, s.paths[at], err)
+	}
 	used, err := st.inUse(ctx, s, 0)
 	switch {
 	case err != nil:
@@ -128,7 +132,7 @@ func (s *stack) syncLayer(ctx context.Context, path string) error {
 	if s.mirror == nil {
 		return hostfs.Sync(path)
 	}
-	return s.mirror.Flush(ctx, filepath.Base(path))
+	return s.mirror.Flush(ctx)
 }
 
 func (s *stack) removeLayer(ctx context.Context, path string) error {
@@ -141,7 +145,7 @@ func (s *stack) removeLayer(ctx context.Context, path string) error {
 // frozenDisk reads layers for a snapshot. It fails once another host may have written to them.
 type frozenDisk struct {
 	*image.Device
-	mirror *volumemirror.Set // may be nil
+	mirror *volumeio.Volume // may be nil
 }
 
 func (s *stack) openFrozen(ctx context.Context, d *hypervisor.Disk) (frozenDisk, error) {

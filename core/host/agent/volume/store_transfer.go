@@ -19,22 +19,34 @@ const (
 	maxRounds  = 5
 )
 
-// send sends a volume without a mirror to its mirror host, except the files named in sent. It calls inSync once the
-// other host has all that was written before the call.
-func (st *Store) send(ctx context.Context, v *records.Volume, sent []string, inSync volumemirror.Recorder) error {
-	set := st.newSet(v)
-	defer set.Close()
-	c, err := st.callMirrorHost(ctx, v)
-	if err != nil {
-		return err
+// send sends a volume without a mirror to its mirror host, except the files named in sent. The other host then has all
+// that was written before the call. send returns the record as it was when the transfer began.
+func (st *Store) send(ctx context.Context, v *records.Volume, sent []string) (*records.Volume, error) {
+	now, err := st.reporter.localVolume(ctx, v.Account, v.ID)
+	if err == nil && now.InSync { // after an interrupted attempt
+		err = st.cfg.Compute.Hosting.MarkMirrorStale(ctx, now)
+		now.StaleMarks++
 	}
-	return set.Sync(ctx, c, sent, inSync)
+	if err != nil {
+		return nil, err
+	}
+	if now.PlacementEpoch != v.PlacementEpoch {
+		return nil, records.HostsChangedError(now)
+	}
+	c, err := st.callMirrorHost(ctx, v, false)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	return now, volumemirror.Copy(ctx, st.mirrorFiles(v.ID), c.Stream(), sent)
 }
 
 func (st *Store) sendFinal(ctx context.Context, v *records.Volume, sent []string) error {
-	return st.send(ctx, v, sent, func(ctx context.Context, _ bool) error {
-		return st.cfg.Compute.Hosting.MarkMirrorInSync(ctx, v)
-	})
+	v, err := st.send(ctx, v, sent)
+	if err != nil {
+		return err
+	}
+	return st.cfg.Compute.Hosting.MarkMirrorInSync(ctx, v)
 }
 
 func (st *Store) sendDetached(ctx context.Context, v *records.Volume) error {
@@ -49,7 +61,7 @@ func (st *Store) SendFrozen(ctx context.Context, v *records.Volume) (frozen []st
 		if err != nil {
 			return nil, err
 		}
-		if err := st.send(ctx, v, frozen, func(context.Context, bool) error { return nil }); err != nil {
+		if _, err := st.send(ctx, v, frozen); err != nil {
 			return nil, err
 		}
 		frozen = nil

@@ -31,7 +31,7 @@ func (d Dir) Consoles() string { return filepath.Join(string(d), "consoles") }
 // Volumes returns the directory for the layers of all volumes.
 func (d Dir) Volumes() string { return filepath.Join(string(d), "volumes") }
 
-// IntentLogs returns the directory for the write-intent logs of mirrored volumes.
+// IntentLogs returns the directory for the write-intent bitmaps of mirrored volumes.
 func (d Dir) IntentLogs() string { return filepath.Join(string(d), "intent-logs") }
 
 // Images returns the directory of the image cache.
@@ -42,6 +42,9 @@ func (d Dir) Warm() string { return filepath.Join(string(d), "warm") }
 
 // Fence returns the directory for the socket of the process that runs fence.Keep.
 func (d Dir) Fence() string { return filepath.Join(string(d), "fence") }
+
+// VolumeIO returns the directory for the socket of the process that serves mirrored volumes.
+func (d Dir) VolumeIO() string { return filepath.Join(string(d), "volume-io") }
 
 // ExportSocket returns the path of the socket at which the agent serves NBD.
 func (d Dir) ExportSocket() string { return filepath.Join(string(d), "nbd") }
