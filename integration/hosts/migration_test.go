@@ -39,7 +39,7 @@ func (g *guest) count(t testing.TB, volumes ...*volume) *counter {
 	session.Stderr = &output
 	script := `set -e; n=0; until [ -e /tmp/end ]; do n=$((n+1));`
 	for _, v := range volumes {
-		script += ` echo $n | dd bs=32k seek=$((128+n)) conv=sync oflag=direct status=none of=` + v.device() + ";"
+		script += ` echo $n | dd bs=32k seek=$((128+n)) conv=sync,fsync oflag=direct status=none of=` + v.device() + ";"
 	}
 	testutil.Must(t, session.Start(script+` printf '%16383d\n' $n; usleep 50000; done`))
 	return newCounter(t, io.MultiReader(out, sessionEnd(func() error {

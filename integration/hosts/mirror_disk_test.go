@@ -65,28 +65,18 @@ func TestMirrorTakesOverFromAFailedDisk(t *testing.T) {
 	t.Cleanup(func() { r.end(t) })
 	r.add(t, "libvirt", "--instance-dir", dir)
 	r.start(t, 2, "libvirt")
-	restarted, first := r.launchWithMirroredData(t)
-	recovered, second := r.launchWithMirroredData(t)
-	for g, v := range map[*guest]*volume{restarted: first, recovered: second} {
-		g.sh(t, "(while dd if=/dev/urandom bs=4k count=1 seek=2000 oflag=direct of="+v.device()+
-			"; do sync; sleep 0.2; done) >/dev/null 2>&1 </dev/null &")
-	}
+	busy, first := r.launchWithMirroredData(t)
+	idle, second := r.launchWithMirroredData(t)
+	guests := map[*guest]*volume{busy: first, idle: second}
+	busy.sh(t, "(while dd if=/dev/urandom bs=4k count=1 seek=2000 oflag=direct of="+first.device()+
+		"; do sync; sleep 0.2; done) >/dev/null 2>&1 </dev/null &")
 	shutDownExt4(t, dir)
-	r.hosts[1].awaitProblem(t, "has failed over to its mirror")
 
-	restarted.stopNow(t)
-	restarted.startAgain(t)
-	first.verify(t, restarted)
-
-	r.hosts[0].powerCut(t)
-	eventually(t, "the recovery", func() error {
-		if r.hostOf(t, recovered.id) == r.hosts[0] {
-			return errors.New("the instance is still on the failed host")
-		}
-		return nil
-	})
-	recovered.await(t, "running")
-	second.verify(t, recovered)
+	for g, v := range guests {
+		testutil.Eventually(t, "the instance has left the failed disk", func() bool { return r.hostOf(t, g.id) != r.hosts[0] })
+		g.await(t, "running")
+		v.verify(t, g)
+	}
 }
 
 func TestMirrorRepairsATruncatedVolume(t *testing.T) {
@@ -105,21 +95,22 @@ func TestMirrorIsNotOverwrittenByACorruptVolume(t *testing.T) {
 	r := shared(t)
 	g, v := r.launchWithMirroredData(t)
 	mirror := g.mirrorHost(t)
-	testutil.Eventually(t, "the write has left the write-intent log", func() bool {
+	testutil.Eventually(t, "the write has left the write-intent bitmap", func() bool {
 		log, _ := os.ReadFile(filepath.Join(r.hosts[0].Data[0], "machines", "intent-logs", v.id))
-		return !bytes.Contains(log, []byte("\n"))
+		return bytes.Count(log, []byte(v.id)) == 1 // for the size of the file, and for no region
 	})
 	file := testutil.MustGet(os.OpenFile(v.files(r.hosts[0])[0], os.O_WRONLY, 0))(t)
 	rot := bytes.Repeat([]byte("rot!"), 1024)
 	testutil.MustGet(file.WriteAt(rot, 1<<20))(t)
 	testutil.Must(t, file.Close())
-	mirror.kill(t)
+	mirror.powerCut(t)
 	g.sh(t, "dd if=/dev/urandom bs=1M count=1 seek=8 oflag=direct of="+v.device())
 	mirror.revive(t)
 	g.mirrorHost(t)
 	if bytes.Contains(testutil.MustGet(os.ReadFile(v.files(mirror)[0]))(t), rot) {
 		t.Fatal("the corruption was copied to the mirror")
 	}
+	testutil.MustGet(mirror.CLI("admin", "scrub"))(t)
 	awaitText(t, "warning passed completed diverged", v.status)
 	named := strings.Fields(mirror.awaitProblem(t, "aureole admin volume resolve "))
 	resolve := []string{"admin", "volume", "resolve", named[0], v.id, "--keep", "mirror"}

@@ -108,7 +108,7 @@ func TestStaleMirrorIsNotStarted(t *testing.T) {
 			r.cluster(t, "drain", "--instances-only", h.name)
 		}
 	}
-	second.kill(t)
+	second.powerCut(t)
 	v.write(t, g, 1)
 	first.powerCut(t)
 	second.revive(t)

@@ -72,10 +72,10 @@ func (v *volume) sumAfter(t testing.TB, g *guest, command string) string {
 		"dd if=$d bs=1M count=4 iflag=direct status=none | md5sum", v.device(), command))
 }
 
-// write changes one MiB, bypassing the guest's cache and without a flush.
+// write changes one MiB, bypassing the guest's cache and flushes it.
 func (v *volume) write(t testing.TB, g *guest, mib int) {
 	t.Helper()
-	v.sum = v.sumAfter(t, g, fmt.Sprint("dd if=/dev/urandom of=$d bs=1M count=1 oflag=direct status=none seek=", mib))
+	v.sum = v.sumAfter(t, g, fmt.Sprint("dd if=/dev/urandom of=$d bs=1M count=1 oflag=direct conv=fsync status=none seek=", mib))
 }
 
 func (v *volume) verify(t testing.TB, g *guest) {

@@ -20,9 +20,9 @@ import (
 // the primary notes that it has begun, the mirror completes it, and the primary completes it. So no crash lets one copy
 // complete a checkpoint that the other has not begun. If that is found, the other copy was rolled back.
 //
-// A rollback to a time after the last checkpoint is found by counting flushes. Syncing the count would double the cost
-// of a flush, so a primary that has lost power looks rolled back too. That is harmless: the mirror takes over, and has
-// every flushed write.
+// A rollback to a time after the last checkpoint is found by numbering flushes in the same way. Those numbers are not
+// synced, which would double the cost of a flush. So a primary that has lost power may look rolled back too. That is
+// harmless: the mirror takes over, and has every flushed write.
 
 const (
 	blockSize    = 64 << 10 // unit of comparison, and of the bitmap in memory
@@ -98,14 +98,14 @@ func readSizes(in *peer.Decoder) sizes {
 	return all
 }
 
-// flushCount counts the flushes that the primary has sent during one placement epoch.
-type flushCount struct{ epoch, count uint64 }
+// flushCount has the numbers of the last flushes that involved both copies.
+type flushCount struct{ begun, completed uint64 }
 
 // flushCountLen is the length of a flushCount at the start of a bitmap's file.
 const flushCountLen = 16
 
 func (c flushCount) bytes() []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, c.epoch), c.count)
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, c.begun), c.completed)
 }
 
 // bitmap is what a copy knows about its relation to the other copy.

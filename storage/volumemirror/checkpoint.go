@@ -75,7 +75,7 @@ func (s *Set) checkpoint(ctx context.Context, m *mirror) error {
 	var wait func() ([]byte, error)
 	if err := s.whileConnected(ctx, m, func() error {
 		begun := local.bitmap
-		begun.begun = max(begun.begun, m.begun) + 1
+		begun.begun = max(begun.begun, m.was.begun) + 1
 		if err := s.onDisk(func() error { return local.saveBitmap(begun) }); err != nil {
 			return err
 		}

@@ -62,7 +62,7 @@ func (s *Set) adopt(ctx context.Context, m *mirror, theirs *greeting) error {
 	// Files that stay open are not rolled back. So a hostile mirror cannot claim the volume whenever it likes.
 	mayYield := related && m.InSync && s.trusted.Load() && !s.verified
 	switch {
-	case mayYield && (older || theirs.hasMoreThan(s.local.flushes, mine, m.Epoch)):
+	case mayYield && (older || theirs.hasMoreThan(s.local.flushes, mine)):
 		s.fail(ErrOutdated)
 		return ErrOutdated
 	case older:
@@ -80,7 +80,7 @@ func (s *Set) adopt(ctx context.Context, m *mirror, theirs *greeting) error {
 	if err := s.onDisk(func() error { return s.local.markDirty(differ, true) }); err != nil {
 		return err
 	}
-	m.begun, m.todo = theirs.begun, maps.Clone(s.local.dirty)
+	m.was, m.todo = theirs, maps.Clone(s.local.dirty)
 	if full { // no bit is needed: until the next checkpoint, every connection comes to the same conclusion
 		for name := range mine {
 			m.todo[region{name, wholeFile}] = allBlocks
@@ -94,19 +94,15 @@ func (s *Set) adopt(ctx context.Context, m *mirror, theirs *greeting) error {
 			return err
 		}
 	}
-	m.sizes = theirs.files
 	m.equal.Store(len(m.todo) == 0)
 	s.mirror.Swap(m).disconnect(errDisconnected)
 	return nil
 }
 
 // hasMoreThan reports whether the mirror has received something since the last checkpoint that the primary has lost.
-func (g *greeting) hasMoreThan(flushes flushCount, files sizes, epoch uint32) bool {
-	switch {
-	case g.flushes.epoch != uint64(epoch): // it has had no flush since it became the mirror
-		return false
-	case g.flushes != flushes:
-		return g.flushes.epoch != flushes.epoch || g.flushes.count > flushes.count
+func (g *greeting) hasMoreThan(flushes flushCount, files sizes) bool {
+	if g.flushes.completed != flushes.begun {
+		return g.flushes.completed > flushes.begun
 	}
 	for name, size := range g.files {
 		if size > files[name] {

@@ -21,7 +21,7 @@ const (
 	opHello      = 3  // returns the flush count, the bitmap and the sizes
 	opPing       = 4  // fails if a file was shortened or replaced
 	opSums       = 5  // returns the offset of the next data, and the SHA-256 of each block if all are readable
-	opFlush      = 6  // offset and length carry the flushCount
+	opFlush      = 6  // offset is the number of the flush
 	opResize     = 7  // creates the file if it is missing
 	opPut        = 8  // writes a whole file, atomically and durably
 	opRemove     = 9  // removes a file durably

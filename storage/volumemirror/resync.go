@@ -35,7 +35,7 @@ func (s *Set) Trust(ctx context.Context, epoch uint32) error {
 	s.flushing.Lock()
 	defer s.flushing.Unlock()
 	return s.whileConnected(ctx, m, func() error {
-		if !m.equal.Load() || m.Epoch != epoch || s.local.completed <= m.begun {
+		if !m.equal.Load() || m.Epoch != epoch || s.local.completed <= m.was.begun {
 			return errors.New("volumemirror: the mirror is not resynchronized")
 		}
 		s.trusted.Store(true)
@@ -56,7 +56,7 @@ func Copy(ctx context.Context, files Files, conn net.Conn, equal []string) error
 	m := s.mirror.Load()
 	for name, f := range s.local.openFiles() {
 		f.unsynced.Store(false) // only the other end has to be durable
-		if m.sizes[name] == f.size.Load() && slices.Contains(equal, name) {
+		if m.was.files[name] == f.size.Load() && slices.Contains(equal, name) {
 			delete(m.todo, region{name, wholeFile})
 		}
 	}

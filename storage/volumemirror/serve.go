@@ -46,7 +46,7 @@ func (r *replica) apply(m *message) (response peer.Message, err error) {
 	switch m.op {
 	case opHello:
 		all, err := r.list()
-		return all.append(r.bitmap.append(response.Uint(r.flushes.epoch, r.flushes.count))), err
+		return all.append(r.bitmap.append(response.Uint(r.flushes.begun, r.flushes.completed))), err
 	case opPing:
 		_, err := r.check()
 		return nil, err
@@ -54,7 +54,7 @@ func (r *replica) apply(m *message) (response peer.Message, err error) {
 		if err := r.sync(); err != nil {
 			return nil, err
 		}
-		return nil, r.countFlush(flushCount{uint64(m.offset), uint64(m.length)})
+		return nil, r.countFlush(flushCount{uint64(m.offset), uint64(m.offset)})
 	case opCheckpoint:
 		in := peer.Decoder{Rest: m.data}
 		if b := readBitmap(&in); in.Err == nil {

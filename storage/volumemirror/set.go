@@ -52,9 +52,8 @@ type Set struct {
 type mirror struct {
 	*link
 	Placement
-	begun uint64      // its last checkpoint before the connection
-	todo  regions     // where it may have differed when it was connected
-	sizes sizes       // of its files when it was connected
+	was   *greeting   // its state when it was connected
+	todo  regions     // where it may have differed then
 	equal atomic.Bool // it is equal once it has applied what was sent
 }
 
@@ -154,21 +153,21 @@ func (s *Set) Flush(ctx context.Context) error {
 
 // flushBoth syncs both copies in parallel. The caller holds s.flushing.
 func (s *Set) flushBoth(ctx context.Context) error {
-	var covered uint64
+	var covered, number uint64
 	var wait func() ([]byte, error)
 	if err := s.locked(ctx, func() error {
 		if err := s.requireMirrorOrStale(ctx); err != nil {
 			return err
 		}
 		m := s.mirror.Load()
-		next := flushCount{uint64(m.Epoch), s.local.flushes.count + 1}
-		if m.err() == nil { // counted here first, so that only a rollback or a power cut puts the mirror ahead
-			if err := s.onDisk(func() error { return s.local.countFlush(next) }); err != nil {
+		if m.err() == nil {
+			number = max(s.local.flushes.begun, m.was.flushes.begun) + 1
+			if err := s.countFlush(flushCount{number, s.local.flushes.completed}); err != nil {
 				return err
 			}
 		}
 		covered, s.unflushed = s.changes, 0
-		wait = m.start(message{op: opFlush, offset: int64(next.epoch), length: int64(next.count)})
+		wait = m.start(message{op: opFlush, offset: int64(number)})
 		return nil
 	}); err != nil {
 		return err
@@ -177,15 +176,21 @@ func (s *Set) flushBoth(ctx context.Context) error {
 		return err
 	}
 	_, missed := wait()
-	return s.locked(ctx, func() error {
-		if missed != nil {
-			if err := s.markStale(ctx); err != nil {
-				return err
-			}
+	return s.locked(ctx, func() (err error) {
+		if missed == nil {
+			err = s.countFlush(flushCount{number, number})
+		} else {
+			err = s.markStale(ctx)
 		}
-		s.flushed = covered
-		return nil
+		if err == nil {
+			s.flushed = covered
+		}
+		return err
 	})
+}
+
+func (s *Set) countFlush(c flushCount) error {
+	return s.onDisk(func() error { return s.local.countFlush(c) })
 }
 
 // Put creates a file of at most 32 MiB, atomically and durably.
