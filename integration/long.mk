@@ -95,6 +95,10 @@ long/compute-only: setup/long ## the multi-host tests with compute-only hosts
 	$(GO) test -tags system,long -timeout 2h -v -skip 'TestPlace|TestComputeOnly' ./integration/hosts -hosts.stores 3 -hosts.disks -hosts.outages 2 -hosts.deaths 6
 	$(GO) test -tags system,long -timeout 1h -v -run TestVPCSpansHosts ./integration/hosts -hosts.stores 1 -hosts.relay-above 1
 
+long/mirror-faults: ## 1,500 faults of a mirrored volume's hosts and disks in virtual time, then planted bugs; needs only Go
+	$(GO) test -tags system,long -count=1 -cpu 1 -timeout 1h -v ./storage/volumemirror -mirror.rounds 50
+	sh storage/volumemirror/mutants.sh
+
 long/mirrors: setup/long ## mirrored volumes on three simulated hosts: snapshots, stale mirrors, takeovers, and kills during migrations
 	$(GO) test -tags system,long,mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6
 

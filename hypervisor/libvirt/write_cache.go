@@ -9,7 +9,7 @@ import (
 	lx "libvirt.org/go/libvirtxml"
 )
 
-// A guest can turn off the write cache of a virtio disk, and then sends no more flushes. QEMU does not migrate that
+// A guest can turn off the write cache of a virtio disk, and then sends no more flushes. QEMU 7.2 does not migrate that
 // setting: the next emulator takes it from its command line, and the guest is not told. So a saved VM records which
 // disks have no write cache, and Restore starts them without one.
 

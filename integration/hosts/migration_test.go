@@ -147,6 +147,9 @@ func TestMigrationKeepsGuestRunning(t *testing.T) {
 		v.write(t, g, 0)
 	}
 	loose.detach(t)
+	// QEMU 7.2 turns the cache on again in a migration. Reading the setting asks the device.
+	cache := func(v *volume) string { return " /sys/block/$(basename $(readlink " + v.device() + "))/cache_type" }
+	g.sh(t, "echo write through >"+cache(plain))
 	c, download := g.count(t, plain, mirrored), g.download(t)
 	c.goesOn(t)
 	download.goesOn(t)
@@ -176,6 +179,9 @@ func TestMigrationKeepsGuestRunning(t *testing.T) {
 		r.cluster(t, "promote", from.name)
 	}
 	c.verify(t, g, plain, mirrored)
+	if got := g.sh(t, "cat"+cache(plain)+cache(mirrored)); got != "write through\nwrite back" {
+		t.Errorf("after the migration the write caches are %q, want one off and one on", got)
+	}
 	<-download.ended
 	testutil.Must(t, download.err)
 	if g.sh(t, "cat /tmp/sent") != fmt.Sprint(download.last.Load()) {

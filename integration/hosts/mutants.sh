@@ -13,9 +13,10 @@ mutant() { # name, file, sed script, number of the death, what the test must say
 }
 
 # The mirrors keep their promises until the witness writes its lines, or the guest would not even boot.
-serve='if response, err = f.do(r); err != nil {' lines='kept["."] = kept["."] || strings.Contains(string(r.data), strings.Repeat(" ", 62)+"5\\n")'
+serve='response := message{op: opResponse}' lines='seen = seen || strings.Contains(string(m.data), strings.Repeat(" ", 62)+"5\\n")'
+declare='s/var m message/&; var seen bool/; s/"net"/&; "strings"/'
 mutant 'the fence stops nothing' hypervisor/fence/keeper.go 's/int(unix.SIGSTOP)/int(unix.SIGCONT)/' 4 'ran twice'
-mutant 'the mirror drops writes' storage/volumemirror/files.go "s/$serve/if $lines; kept[\".\"] \&\& r.op == opWrite { r.op = opPing }; &/" 2 'lost acknowledged'
-mutant 'the mirror does not sync' storage/volumemirror/files.go "s/$serve/if $lines; kept[\".\"] \&\& r.op == opFlush { r.op = opPing }; &/" 3 'lost acknowledged'
+mutant 'the mirror drops writes' storage/volumemirror/serve.go "$declare; s/$serve/if $lines; seen \&\& m.op == opWrite { continue }; &/" 2 'lost acknowledged'
+mutant 'the mirror does not sync' storage/volumemirror/serve.go "$declare; s/$serve/if $lines; seen \&\& m.op == opFlush { m.op = opPing }; &/" 3 'lost acknowledged'
 mutant 'a fenced host responds to ARP' core/host/agent/hostnet/overlay.go 's/return holders.public. == "" ||\(.*\)/return holders[public] == "" || false \&\& (\1)/' 0 'another host responds'
 exit $missed

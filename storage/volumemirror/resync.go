@@ -217,7 +217,7 @@ func (c *comparison) repair(ctx context.Context, name string, offset int64, _ bo
 		}); err != nil || n == 0 {
 			return err
 		}
-		if block := c.buffer[:n]; bytes.Count(block, []byte{0}) < n {
+		if block := c.buffer[:n]; !isZero(block) {
 			c.mirror.send(message{op: opWrite, name: name, offset: offset, data: block})
 		} else {
 			c.mirror.send(message{op: opZero, name: name, offset: offset, length: int64(n)})

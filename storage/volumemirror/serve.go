@@ -2,6 +2,7 @@ package volumemirror
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"errors"
@@ -120,9 +121,15 @@ func (r *replica) putOrRemove(m *message) error {
 	return r.remove(m.name)
 }
 
+func isZero(p []byte) bool { return bytes.Count(p, []byte{0}) == len(p) }
+
+// sums returns the SHA-256 of each block. A block of zeros, which is common and cheap to recognize, gets a sum of zeros.
 func sums(extent []byte) (all []byte) {
 	for block := range slices.Chunk(extent, blockSize) {
-		sum := sha256.Sum256(block)
+		var sum [sha256.Size]byte
+		if !isZero(block) {
+			sum = sha256.Sum256(block)
+		}
 		all = append(all, sum[:]...)
 	}
 	return all

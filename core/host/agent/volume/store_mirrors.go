@@ -17,8 +17,8 @@ import (
 )
 
 // Every change of a mirrored volume's files goes through its volumemirror.Set, which runs in the process of package
-// volumeio. VMs and tools open the files as NBD exports. docs/decisions/volume-mirror.md says why QEMU's own block layer
-// does not do the mirroring.
+// volumeio. VMs and tools open the files as NBD exports. docs/decisions/2027-01-02-volume-mirror.md says why QEMU's own
+// block layer does not do the mirroring.
 
 var errNoSocket = errs.New(errs.Invalid, "",
 	"The path of the host's instance directory is too long for mirrored volumes")
