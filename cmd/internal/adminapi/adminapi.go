@@ -32,6 +32,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/cluster/backups"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/cephpool"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
@@ -91,6 +92,7 @@ type Services struct {
 
 	Records    *records.Store
 	Hosting    *hosting.Service
+	Ceph       *cephpool.Service
 	Hypervisor string // the setting of this node
 
 	Node     *cluster.Node

@@ -99,6 +99,11 @@ func (h *handler) describeCompute(ctx context.Context) (Compute, error) {
 					"no new volumes or instances", h.nodeName(host.ID)))
 			}
 		}
+		pools, err := h.Ceph.Pools(ctx)
+		if err != nil {
+			return err
+		}
+		c.Problems = append(c.Problems, cephProblems(pools)...)
 		faulty, err := h.Records.MirrorFaults(v, maxListed)
 		if err != nil {
 			return err

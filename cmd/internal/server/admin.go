@@ -84,6 +84,7 @@ func (s *Server) adminServices() adminapi.Services {
 		Quotas: s.accounts.quotas, Closures: s.accounts.closures, Node: s.node, Cluster: s.cluster, Store: s.store,
 		Devices: s.storage.devices, Repairer: s.storage.repairer, Tasks: s.tasks, CatchUp: s.store.CatchUp,
 		PerformIAM: s.front.iam.InvokeForm, Why: s.monitor.denials.Why, Audit: s.recorder(),
+		Ceph:    s.ec2.compute.Ceph,
 		Records: s.ec2.compute.Records, Hosting: s.ec2.compute.Hosting, Hypervisor: s.cfg.Hypervisor, Index: s.index,
 		Migrations: migration.NewStore(s.store, s.s3.objects.Imports), TakeSnapshot: s.takeSnapshot,
 		Backups: s.storage.backups, ColdBuckets: s.s3.coldBuckets, Zones: s.ec2.zones, Usage: s.accounts.usage,

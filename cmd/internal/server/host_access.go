@@ -108,6 +108,7 @@ func (s *Server) useHostAPI(c *agent.Config) {
 	client := s.node.HostAPI()
 	c.Hosting = hostapi.Hosting{Service: s.ec2.compute.Hosting, Client: client, Network: s.ec2.networks}
 	c.Snapshots = hostapi.Snapshots{Service: s.ec2.compute.Snapshots, Client: client, Logger: c.Logger}
+	c.Pools = hostapi.Pools{Client: client}
 	c.Images, c.Objects = hostapi.Images{Service: s.ec2.compute.Images, Client: client}, client
 }
 

@@ -33,6 +33,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/cluster/backups"
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/cephpool"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/fleet"
@@ -72,6 +73,7 @@ func All(pool network.Pool) []awsapi.Service {
 		{Declaration: cold.Declaration()},
 		{Declaration: network.Declaration(pool, records.InstanceRow)},
 		{Declaration: table.Join(records.Declaration(), compute.Declaration(), image.Declaration())},
+		{Declaration: cephpool.Declaration()},
 		{Declaration: chunk.Declaration()},
 		{Declaration: keypair.Declaration()},
 		{Declaration: launchtemplate.Declaration()},

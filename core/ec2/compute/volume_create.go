@@ -24,6 +24,8 @@ type VolumeInput struct {
 	Tags  tags.Set
 
 	MultiAttach bool
+	// Adopt, if set, gives the volume its backend and its content; see package cephpool.
+	Adopt func(*records.Tx, *records.Volume) error
 }
 
 // CreateVolume creates a volume. It is Creating until its host has made its file.
@@ -65,7 +67,12 @@ func (s *Service) CreateVolume(ctx context.Context, who iam.Principal, in *Volum
 		if err := useFastRestore(tx, d); err != nil {
 			return err
 		}
-		if err := chooseBackend(tx, d, in.Tags); err != nil {
+		if in.Adopt != nil {
+			err = in.Adopt(tx, d)
+		} else {
+			err = chooseBackend(tx, d, in.Tags)
+		}
+		if err != nil {
 			return err
 		}
 		tx.AddVolume(d, in.Tags)

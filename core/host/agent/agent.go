@@ -198,6 +198,7 @@ func (a *Agent) volumeServices() volume.Services {
 	c := &a.cfg
 	return volume.Services{
 		Hosting: c.Hosting, Snapshots: c.Snapshots, Chunks: c.Compute.Chunks, VolumeKeys: c.Compute.VolumeKeys,
+		Pools: c.Pools,
 	}
 }
 

@@ -73,6 +73,7 @@ type Config struct {
 	Hosting   Hosting
 	Snapshots Snapshots
 	Images    imagecache.Images
+	Pools     volume.Pools
 	// TunnelKey is published as records.Host.TunnelKey.
 	TunnelKey string
 	// Net opens the host's network. It is nil if VMs have no network, as with test instances. hasGuests indicates that
@@ -123,6 +124,7 @@ type Config struct {
 func (c *Config) setDefaults() {
 	if c.Hosting == nil {
 		c.Hosting, c.Snapshots, c.Images = c.Compute.Hosting, c.Compute.Snapshots, c.Compute.Images
+		c.Pools = c.Compute.Ceph
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

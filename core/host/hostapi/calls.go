@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/cephpool"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/snapshot"
@@ -135,11 +136,12 @@ type Outcome struct {
 	Failure *failure `json:",omitempty"`
 	Index   kv.Index `json:",omitempty"` // index of the report's commit
 
-	Flag   bool          `json:",omitempty"`
-	Number int64         `json:",omitempty"`
-	Blocks []int64       `json:",omitempty"`
-	Hash   chunk.Hash    `json:",omitzero"`
-	Host   *records.Host `json:",omitempty"`
+	Flag   bool            `json:",omitempty"`
+	Number int64           `json:",omitempty"`
+	Blocks []int64         `json:",omitempty"`
+	Hash   chunk.Hash      `json:",omitzero"`
+	Host   *records.Host   `json:",omitempty"`
+	Grant  *cephpool.Grant `json:",omitempty"`
 	peer.Payload
 }
 

@@ -68,6 +68,7 @@ func (s *Server) Serve(n *peer.Node) {
 	reportCall().Serve(n, handler(reportTimeout, s.report))
 	readCall().Serve(n, handler(transferTimeout, s.read))
 	uploadCall().Serve(n, handler(transferTimeout, s.upload))
+	cephCall().Serve(n, handler(transferTimeout, s.serveCeph))
 }
 
 func handler[R any](

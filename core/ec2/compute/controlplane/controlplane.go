@@ -18,6 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/diskspace"
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/cephpool"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/diskfile"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
@@ -81,6 +82,7 @@ type Services struct {
 	Hosting    *hosting.Service
 	VolumeKeys *volumekey.Service
 	Chunks     *chunk.Store
+	Ceph       *cephpool.Service
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -135,6 +137,10 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	s.RecycleBin = recyclebin.New(recyclebin.Config{Records: s.Records, Images: s.Images, Pauses: c.Pauses,
 		Logger: log})
 	s.Hosting = hosting.New(hosting.Config{Records: s.Records, Snapshots: s.Snapshots, Logger: log})
+	s.Ceph = cephpool.New(cephpool.Config{
+		Store: c.Store, Records: s.Records, Sealer: c.IAM.Sealer(), Logger: log, Restore: s.Snapshots.Restore,
+		Objects: c.Objects, Inspector: c.Inspector, Scratch: scratch,
+	})
 
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.running.Go(func() {
@@ -146,14 +152,16 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 // AccountHooks returns the services' account closure hooks, in the order of removal.
 func (s *Services) AccountHooks() []closure.Hooks {
 	// Snapshots come first, because a host keeps a volume until its pending snapshots have ended.
-	return []closure.Hooks{s.Snapshots.AccountHooks(), s.Instances.AccountHooks(), s.Images.AccountHooks()}
+	return []closure.Hooks{
+		s.Snapshots.AccountHooks(), s.Instances.AccountHooks(), s.Ceph.AccountHooks(), s.Images.AccountHooks(),
+	}
 }
 
 // runControllers runs all controllers until ctx is done.
 func (s *Services) runControllers(ctx context.Context, m *controller.Metrics) {
 	controller.RunAll(ctx,
 		slices.Concat(s.Instances.Controllers(m), s.Snapshots.Controllers(m), s.Images.Controllers(m),
-			s.RecycleBin.Controllers(m), s.Hosting.Controllers(m))...)
+			s.RecycleBin.Controllers(m), s.Hosting.Controllers(m), s.Ceph.Controllers(m))...)
 }
 
 // Close stops the controllers and waits until they have ended. The instances keep running.

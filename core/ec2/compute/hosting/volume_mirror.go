@@ -128,7 +128,7 @@ func (s *Service) LayerAdded(ctx context.Context, observed *records.Volume, n ui
 	return err
 }
 
-// rescueVolumes promotes the mirrors of the volumes on a lost host, except those that are recovered with an instance.
+// rescueVolumes gives the redundant volumes of a lost host to others, except those that are recovered with an instance.
 // It gives up the volumes whose only copy was on a host that is removed. Accounts are served round-robin. It returns
 // the number of the host's volumes, and whether any of them waits for the host of its mirror.
 func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, waiting bool, failed error) {
@@ -150,6 +150,8 @@ func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, wa
 			switch {
 			// The lost host held only the mirror.
 			case d.Host != host:
+			case d.Pool != "":
+				all = append(all, d)
 			// Protected means that the volume has an in-sync mirror.
 			case d.Protected() && hosts[d.MirrorHost].State == records.HostUp:
 				all = append(all, d)
@@ -164,11 +166,23 @@ func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, wa
 	for _, observed := range controller.RoundRobin(all, volumeAccount) {
 		_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
 			i, err := tx.InstanceOf(d)
-			if err != nil || i != nil && i.Host == d.Host || !d.Protected() ||
-				d.PlacementEpoch != observed.PlacementEpoch {
+			switch {
+			case err != nil, d.PlacementEpoch != observed.PlacementEpoch:
 				return false, err
+			case i != nil && i.Host == d.Host:
+				// An instance whose volumes are in Ceph may be waiting for capacity on any host.
+				waiting = waiting || d.Pool != "" && i.Recoverable()
+				return false, nil
+			case d.Pool != "":
+				if ok, err := placement.TakeOverVolume(tx, d, i); !ok {
+					waiting = true
+					return false, err
+				}
+			case d.Protected():
+				d.PromoteMirror(true)
+			default:
+				return false, nil
 			}
-			d.PromoteMirror(true)
 			tx.NotifyHost(i)
 			return true, nil
 		})

@@ -10,11 +10,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/schedule"
 )
 
-// AllMirrored reports whether all volumes of an instance are meant to have a copy on a second host.
+// AllMirrored reports whether all volumes of an instance are in Ceph or meant to have a copy on a second host.
 func AllMirrored(tx *records.Tx, i *records.Instance) (bool, error) {
 	all, err := tx.VolumesOf(i)
 	return len(all) > 0 && !slices.ContainsFunc(all, func(d *records.Volume) bool {
-		return !d.Mirrored
+		return !d.Mirrored && !inSharedStorage(d)
 	}), records.IgnoreNotFound(err)
 }
 
@@ -22,17 +22,22 @@ func AllMirrored(tx *records.Tx, i *records.Instance) (bool, error) {
 // Volumes that are not yet on the instance's host are ignored, and move later.
 func RecoveryHost(tx *records.Tx, i *records.Instance) (host string, err error) {
 	all, err := tx.VolumesOf(i)
+	shared := false
 	for _, d := range all {
-		if d.Host != i.Host {
+		if d.Host != i.Host || inSharedStorage(d) {
+			shared = shared || inSharedStorage(d)
 			continue
 		}
-		// Every volume needs an in-sync mirror, all on the same host.
+		// Every other volume needs an in-sync mirror, all on the same host.
 		if !d.Protected() || host != "" && d.MirrorHost != host {
 			return "", nil
 		}
 		host = d.MirrorHost
 	}
-	return cmp.Or(host, failoverHost(all, i)), err
+	if host = cmp.Or(host, failoverHost(all, i)); host == "" && shared && err == nil {
+		return anyRecoveryHost(tx, i)
+	}
+	return host, err
 }
 
 // failoverHost returns the host that has taken over a volume from a failed disk of the instance's host, or "".
@@ -79,6 +84,8 @@ func MoveVolumes(tx *records.Tx, i *records.Instance, from, to string, lost bool
 		case err != nil:
 			return err
 		case d.Host != from && lost: // the volume's own host will place it again
+		case lost && inSharedStorage(d):
+			d.TakeOver(to)
 		case d.Host != from, d.MirrorHost != to, d.MirrorState() != records.MirrorInSync, len(d.OtherInstances) > 0,
 			lost && !d.Mirrored:
 			return records.HostsChangedError(d)

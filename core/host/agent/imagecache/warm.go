@@ -174,7 +174,8 @@ func (s *Store) CopyWarmDisk(
 	dir := s.warmDirOf(img)
 	v, err := s.cfg.Volumes.Volume(ctx, i.Account, i.Disks[0].Volume)
 	// The copy can replace only an unencrypted, unmirrored, single-layer volume of the same size that has never moved.
-	if err != nil || v.Key.Encrypted() || v.Mirrored || v.PlacementEpoch > 0 || v.SizeGiB != root.SizeGiB ||
+	if err != nil || v.Key.Encrypted() || v.Backend() != records.BackendLocal || v.PlacementEpoch > 0 ||
+		v.SizeGiB != root.SizeGiB ||
 		v.Layer > 0 || !hostfs.Exists(filepath.Join(dir, warmState)) {
 		return "", err
 	}

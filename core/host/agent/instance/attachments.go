@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/host/agent/volume"
@@ -68,7 +69,12 @@ func (c *Controller) attach(ctx context.Context, i *records.Instance, d records.
 	if !running {
 		return c.cfg.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, true)
 	}
-	err := c.cfg.Files.plugDisk(ctx, i, d)
+	err := controller.Idle(ctx, func() error { return c.cfg.Files.plugDisk(ctx, i, d) }) // it may wait for Ceph
+	if err == nil {
+		if err := c.cfg.Files.registerClients(ctx, i); err != nil {
+			return err
+		}
+	}
 	if errors.Is(err, volume.ErrNotOnHost) { // the volume's arrival triggers another reconcile
 		return nil
 	}

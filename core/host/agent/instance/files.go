@@ -22,6 +22,8 @@ type Files interface {
 	// volume's lock.
 	plugDisk(ctx context.Context, i *records.Instance, d records.Disk) error
 	unplugDisk(ctx context.Context, instance string, d records.Disk) error
+	// registerClients lets a takeover fence the VM from its volumes in Ceph.
+	registerClients(ctx context.Context, i *records.Instance) error
 	// holdsVolume reports whether a volume is in its instance's directory, where older versions kept it. keepVolume
 	// moves the volume out of there.
 	holdsVolume(instance, volume string) bool
@@ -65,6 +67,7 @@ func (NoFiles) prepare(context.Context, *records.Instance, *hypervisor.Spec) (st
 
 func (NoFiles) plugDisk(context.Context, *records.Instance, records.Disk) error { return nil }
 func (NoFiles) unplugDisk(context.Context, string, records.Disk) error          { return nil }
+func (NoFiles) registerClients(context.Context, *records.Instance) error        { return nil }
 func (NoFiles) holdsVolume(_, _ string) bool                                    { return false }
 func (NoFiles) keepVolume(_, _ string) error                                    { return nil }
 func (NoFiles) forgetKeys(context.Context, string, ...string) error             { return nil }

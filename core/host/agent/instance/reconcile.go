@@ -261,6 +261,9 @@ func (c *Controller) resume(ctx context.Context, i *records.Instance) error {
 	if err := c.cfg.MayGrow(volumesOf(i)...); err != nil {
 		return err
 	}
+	if err := c.cfg.Files.registerClients(ctx, i); err != nil {
+		return err
+	}
 	if err := c.cfg.Fence.EnsureFenced(ctx, i); err != nil {
 		return err
 	}
@@ -351,6 +354,9 @@ func (c *Controller) failStart(ctx context.Context, i *records.Instance, err err
 
 // UserMessage returns the message that the owner of the instance sees. It reveals nothing of the host.
 func UserMessage(err error) string {
+	if e, ok := errors.AsType[*errs.E](err); ok && e.Reason == records.NoVolumeCapacity {
+		return e.Msg
+	}
 	switch {
 	case records.Problem(err) != "":
 		return records.Problem(err)

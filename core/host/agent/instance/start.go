@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // start starts the VM of an instance and reports it as running. It skips the steps that an earlier try completed.
@@ -93,19 +94,30 @@ func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervis
 // work. So neither large images nor slow VMs delay the work on other instances. It returns the instance as it is
 // afterwards, or nil if it is no longer to be started; the change of its row then causes another call of reconcile.
 func (c *Controller) acquireStartSlot(ctx context.Context, i *records.Instance) (*records.Instance, error) {
-	fetch := !c.cfg.Files.hasImage(&i.Source)
+	source := i.Source
+	var slow []string // the volumes that may take long to open
+	for n, id := range volumesOf(i) {
+		v, err := c.cfg.Hosting.Volume(kv.AllowStale(ctx, true), i.Account, id)
+		if err != nil {
+			return nil, err
+		}
+		if v.Host == c.cfg.Host && (v.Creating || v.Pool != "") {
+			slow = append(slow, id)
+		}
+		if n == 0 && v.Pool != "" { // the root volume has no backing file
+			source.Disk = records.Blob{}
+		}
+	}
+	fetch := !c.cfg.Files.hasImage(&source)
 	if fetch {
-		if err := controller.Idle(ctx, func() error { return c.cfg.Files.fetchImage(ctx, &i.Source) }); err != nil {
+		if err := controller.Idle(ctx, func() error { return c.cfg.Files.fetchImage(ctx, &source) }); err != nil {
 			return nil, err
 		}
 	}
-	for _, id := range volumesOf(i) {
-		v, err := c.cfg.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
-		if err == nil && v != nil && v.Creating {
-			fetch = true
-			_, err = c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Desired != records.Running },
-				func(ctx context.Context) error { return c.cfg.Volumes.Create(ctx, i.Account, id) })
-		}
+	for _, id := range slow {
+		fetch = true
+		_, err := c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Desired != records.Running },
+			func(ctx context.Context) error { return c.cfg.Volumes.Create(ctx, i.Account, id) })
 		if err != nil {
 			return nil, err
 		}

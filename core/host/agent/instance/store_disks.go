@@ -32,6 +32,10 @@ func (st *Store) plugDisk(ctx context.Context, i *records.Instance, d records.Di
 	return st.cfg.Hypervisor.AttachDisk(ctx, i.ID, disk)
 }
 
+func (st *Store) registerClients(ctx context.Context, i *records.Instance) error {
+	return st.cfg.VolumeFiles.RegisterClients(ctx, i)
+}
+
 // unplugDisk asks a guest to release a volume, and removes the volume anyway if the detachment is forced.
 func (st *Store) unplugDisk(ctx context.Context, instance string, d records.Disk) error {
 	within := func(limit time.Duration, f func(ctx context.Context, name, serial string) error) error {

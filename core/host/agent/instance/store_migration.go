@@ -40,6 +40,9 @@ func (*Store) migratesLive() bool { return true }
 func (st *Store) sendVM(ctx context.Context, i *records.Instance, unmirrored []*records.Volume) error {
 	var sent []string
 	for _, v := range unmirrored {
+		if v.Pool != "" { // the target opens the same image
+			continue
+		}
 		frozen, err := st.cfg.VolumeFiles.SendFrozen(ctx, v)
 		if err != nil {
 			return err

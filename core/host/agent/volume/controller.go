@@ -43,11 +43,12 @@ type Controller struct {
 	reporter reporter
 	orphans  atomic.Pointer[[]string]
 
-	locks     keylock.Locks             // keyed by volume (see Lock), and by instance while its guest agent is used
-	syncing   keylock.Locks             // keyed by volume; held while its mirror is synchronized
-	uploads   *controller.FairSemaphore // limits how many snapshots are stored at a time
-	quiescing *controller.FairSemaphore // limits how many guests are frozen at a time
-	scrubbing *controller.FairSemaphore // limits how many volumes are scrubbed at a time
+	locks      keylock.Locks             // keyed by volume (see Lock), and by instance while its guest agent is used
+	syncing    keylock.Locks             // keyed by volume; held while its mirror is synchronized
+	uploads    *controller.FairSemaphore // limits how many snapshots are stored at a time
+	rbdUploads *controller.FairSemaphore // the same for volumes in Ceph, which must not hold up the others
+	quiescing  *controller.FairSemaphore // limits how many guests are frozen at a time
+	scrubbing  *controller.FairSemaphore // limits how many volumes are scrubbed at a time
 
 	// For changes of backend.
 	guests    keylock.Locks             // see LockGuest
@@ -66,7 +67,8 @@ func New(cfg Config) *Controller {
 	c := &Controller{
 		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger},
 		uploads: diskfile.NewTransfers(), quiescing: controller.NewFairSemaphore(quiesceSlots, controller.SpareSlots),
-		copies: diskfile.NewTransfers(),
+		copies:     diskfile.NewTransfers(),
+		rbdUploads: diskfile.NewTransfers(),
 	}
 	c.thaws = c.newThawQueue()
 	c.volumes = c.newQueue("volume", c.reconcileVolume, c.accountOf)
@@ -163,9 +165,19 @@ func (c *Controller) withWork(ctx context.Context, id string) (*records.Volume, 
 // reconcileVolume makes the next change to a volume. Each report triggers another reconcile if there is more to do.
 func (c *Controller) reconcileVolume(ctx context.Context, id string) error {
 	v, err := c.withWork(ctx, id)
-	switch {
-	case err != nil || v == nil:
+	if err != nil || v == nil {
 		return err
+	}
+	// A slow Ceph must not occupy the workers. A snapshot of several volumes may include one in Ceph.
+	if f := v.Unfrozen(); v.Pool != "" || f != nil && len(f.Group) > 1 {
+		return controller.Idle(ctx, func() error { return c.changeVolume(ctx, v) })
+	}
+	return c.changeVolume(ctx, v)
+}
+
+func (c *Controller) changeVolume(ctx context.Context, v *records.Volume) error {
+	id := v.ID
+	switch {
 	case v.Deleting && len(v.PendingSnapshots) == 0:
 		if err := c.Remove(ctx, id); err != nil {
 			return err
@@ -217,7 +229,7 @@ func (c *Controller) modify(ctx context.Context, s *stack) error {
 	if s.LayerState() == records.LayersFreezing { // the freeze comes first
 		return nil
 	}
-	if err := c.cfg.Files.resize(ctx, s); err != nil {
+	if err := c.cfg.Files.backend(s.Volume).resize(ctx, s); err != nil {
 		return err
 	}
 	return c.cfg.Compute.Hosting.VolumeModified(ctx, s.Volume)
@@ -290,7 +302,7 @@ func (c *Controller) checkFiles(ctx context.Context, account, id, instance strin
 	} else if err != nil {
 		return err
 	}
-	switch err = c.cfg.Files.check(v); {
+	switch err = c.cfg.Files.backend(v).check(v); {
 	case err == nil && v.Error != "":
 		// The files are back. VolumeCreated with an empty problem clears the error.
 		return c.cfg.Compute.Hosting.VolumeCreated(ctx, v, "")

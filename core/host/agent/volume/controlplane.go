@@ -2,8 +2,10 @@ package volume
 
 import (
 	"context"
+	"io"
 
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/cephpool"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -15,6 +17,12 @@ type Services struct {
 	Snapshots  Snapshots
 	Chunks     Chunks
 	VolumeKeys Keys
+	Pools      Pools
+}
+
+// Pools gives a host access to the RBD images of its volumes. *cephpool.Service implements it.
+type Pools interface {
+	Serve(ctx context.Context, host string, r cephpool.Request) (cephpool.Grant, error)
 }
 
 // Hosting reads the records of volumes, and accepts the reports of their host. *hosting.Service implements it.
@@ -53,6 +61,7 @@ type Snapshots interface {
 	FailSnapshot(ctx context.Context, id, problem string) error
 	FinishUpload(ctx context.Context, id string, err error) error
 	OpenContent(ctx context.Context, c *records.Content) (*chunk.Reader, error)
+	Restore(ctx context.Context, from *records.Content, disk io.WriterAt) error
 	UploadProgress(ctx context.Context, id string) func(percent int) error
 }
 

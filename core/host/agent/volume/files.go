@@ -9,26 +9,14 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Files holds the data of a host's volumes. [Store] and [NoFiles] implement it.
+// Files holds a host's backends and its directory of volumes. [Store] and [NoFiles] implement it.
 type Files interface {
 	// The caller of the following methods holds the volume's lock.
 
-	// open reads a volume, creates its first layer if it never had one, and reports what has changed.
+	// open reads a volume, and opens it in its backend.
 	open(ctx context.Context, account, id string) (*stack, error)
-	// resize applies the size and the limits in the volume's record.
-	resize(ctx context.Context, s *stack) error
-	// prepareFreeze creates the new top layer for a snapshot whose point in time is not yet fixed (see layers.go). It
-	// returns the disk if a VM has to switch to it.
-	prepareFreeze(ctx context.Context, v *records.Volume) (*hypervisor.Disk, error)
-	// mergeStep merges one frozen layer that no pending snapshot needs. If done is false, the caller must open the
-	// volume again and repeat the call.
-	mergeStep(ctx context.Context, s *stack) (done bool, err error)
 	// fill copies the blocks that a volume lacks from its snapshot.
 	fill(ctx context.Context, v *records.Volume) error
-	// sendFinal sends a volume that nothing writes to, except the files named in sent, and records it as in sync.
-	sendFinal(ctx context.Context, v *records.Volume, sent []string) error
-	// sendDetached is like sendFinal for a whole volume, within the limit on transfers.
-	sendDetached(ctx context.Context, v *records.Volume) error
 	// copyData fills the target of a volume's attempt to change its backend. If live is set, a VM is still copying, and
 	// has to pivot. Otherwise step completes the attempt.
 	copyData(ctx context.Context, v *records.Volume, progress func(int)) (live bool, step records.ChangeStep, err error)
@@ -38,8 +26,8 @@ type Files interface {
 
 	// The following methods need no lock.
 
-	// storeSnapshot uploads the layers that were frozen for the snapshot f.
-	storeSnapshot(ctx context.Context, s *stack, f records.Freeze) error
+	// backend returns the backend that has the data of a volume.
+	backend(v *records.Volume) Backend
 	// syncMirror brings the mirror of a volume in sync, and records that.
 	syncMirror(ctx context.Context, v *records.Volume) error
 	// scrub compares a volume with its mirror at rate bytes per second, or 0 for no limit, and records the result.
@@ -48,8 +36,6 @@ type Files interface {
 	staleMirrors() []string
 	// list returns the names of all files, in order.
 	list() ([]string, error)
-	// check returns errLost if files of the volume are missing or unusable.
-	check(v *records.Volume) error
 	// needsCheck is a quick test for whether check may disagree with the volume's record.
 	needsCheck(v *records.Volume) bool
 	// removeUnless removes the files and the key of a volume unless needed returns true. No mirror can arrive in
@@ -71,7 +57,17 @@ func (n NoFiles) open(ctx context.Context, account, id string) (*stack, error) {
 	if err != nil {
 		return nil, err
 	}
+	return n.openVolume(ctx, v)
+}
+
+func (n NoFiles) backend(*records.Volume) Backend { return n }
+
+func (n NoFiles) openVolume(ctx context.Context, v *records.Volume) (*stack, error) {
 	return &stack{Volume: v}, n.reporter.reportOpened(ctx, v, nil)
+}
+
+func (NoFiles) stackOf(_ context.Context, v *records.Volume) (*stack, error) {
+	return &stack{Volume: v}, nil
 }
 
 func (n NoFiles) storeSnapshot(ctx context.Context, _ *stack, f records.Freeze) error {

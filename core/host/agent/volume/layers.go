@@ -102,6 +102,7 @@ type stack struct {
 	unused  []string // the paths of layers below Bottom, which may be gone
 	backing *hypervisor.Backing
 	key     hypervisor.Key
+	rbd     *hypervisor.RBD // the image of a volume in Ceph, whose only path is empty
 
 	// For a mirrored volume: the socket through which its files are opened, and the handle for modifying them.
 	through string
@@ -156,15 +157,20 @@ func (st *Store) stackOf(ctx context.Context, v *records.Volume) (*stack, error)
 			return nil, errNoSocket
 		}
 	}
-	if v.Key.Encrypted() {
-		key, err := st.cfg.Compute.VolumeKeys.Open(ctx, &v.Key)
-		if err != nil {
-			return nil, err
-		}
-		s.key = hypervisor.Key(hex.EncodeToString(key[:]))
+	if s.key, err = st.reporter.keyOf(ctx, v); err != nil {
+		return nil, err
 	}
 	s.backing, err = st.backingOf(ctx, v)
 	return s, err
+}
+
+// keyOf returns the passphrase of a volume, which is empty unless the volume is encrypted.
+func (r reporter) keyOf(ctx context.Context, v *records.Volume) (hypervisor.Key, error) {
+	if !v.Key.Encrypted() {
+		return "", nil
+	}
+	key, err := r.compute.VolumeKeys.Open(ctx, &v.Key)
+	return hypervisor.Key(hex.EncodeToString(key[:])), err
 }
 
 // backingOf returns the backing file below the layers of a volume, or nil.
@@ -182,6 +188,9 @@ func (s *stack) disk(skip int) *hypervisor.Disk {
 		Through: s.through}
 	if s.MultiAttach {
 		d.Format, d.Shareable = hypervisor.Raw, true
+	}
+	if s.rbd != nil {
+		d.Format, d.RBD = hypervisor.Raw, s.rbd
 	}
 	if s.LimitIOPS {
 		d.Limits.IOPS = uint64(s.IOPS)

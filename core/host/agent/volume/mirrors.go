@@ -47,7 +47,7 @@ func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
 		return nil // do not mirror files that are about to be removed
 	case !v.HasFiles:
 		return c.Create(ctx, v.Account, id) // its report triggers another reconcile
-	case c.cfg.Files.check(v) != nil:
+	case c.cfg.Files.backend(v).check(v) != nil:
 		return c.checkFiles(ctx, v.Account, id, v.Instance)
 	}
 	stale := kv.AllowStale(ctx, true) // a mirror is recorded as in sync only if its placement has not changed
@@ -93,7 +93,7 @@ func (c *Controller) handOver(ctx context.Context, v *records.Volume) error {
 	}
 	defer release()
 	if !v.Mirrored {
-		if err := c.cfg.Files.sendDetached(ctx, v); err != nil {
+		if err := c.cfg.Files.backend(v).sendDetached(ctx, v); err != nil {
 			return err
 		}
 	}
@@ -116,7 +116,7 @@ func (c *Controller) PrepareMigration(ctx context.Context, account, id string) (
 	if err != nil {
 		return nil, err
 	}
-	if !v.HasFiles || c.cfg.Files.check(v) != nil {
+	if !v.HasFiles || c.cfg.Files.backend(v).check(v) != nil {
 		if _, err := c.cfg.Files.open(ctx, account, id); err != nil {
 			return nil, err
 		}
@@ -128,7 +128,7 @@ func (c *Controller) PrepareMigration(ctx context.Context, account, id string) (
 // as in sync. The files named in sent are there already. The caller holds the volumes' locks.
 func (c *Controller) SendFinal(ctx context.Context, volumes []*records.Volume, sent []string) error {
 	for _, v := range volumes {
-		if err := c.cfg.Files.sendFinal(ctx, v, sent); err != nil {
+		if err := c.cfg.Files.backend(v).sendFinal(ctx, v, sent); err != nil {
 			return err
 		}
 	}

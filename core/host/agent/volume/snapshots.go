@@ -30,7 +30,7 @@ func (c *Controller) freeze(ctx context.Context, v *records.Volume, off bool) er
 	disks := map[string][]hypervisor.Disk{} // keyed by instance
 	for _, m := range members {
 		f := m.Unfrozen()
-		d, err := c.cfg.Files.prepareFreeze(ctx, m)
+		d, err := c.cfg.Files.backend(m).prepareFreeze(ctx, m)
 		if problem := records.Problem(err); problem != "" {
 			err = c.cfg.Compute.Snapshots.FailSnapshot(ctx, f.Snapshot, problem)
 		}
@@ -95,7 +95,11 @@ func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 	} else if v.LayerState() == records.LayersIdle {
 		return c.fill(ctx, v)
 	}
-	return c.uploads.Do(ctx, func() error { return c.mergeAndStore(ctx, v) })
+	uploads := c.uploads
+	if v.Pool != "" {
+		uploads = c.rbdUploads
+	}
+	return uploads.Do(ctx, func() error { return c.mergeAndStore(ctx, v) })
 }
 
 // errNotMerged means that a layer could not be copied into the layer below. The files read as they did before.
@@ -124,7 +128,7 @@ func (c *Controller) mergeAndStore(ctx context.Context, v *records.Volume) error
 	case problem != "":
 		return c.cfg.Compute.Snapshots.FailSnapshot(ctx, v.PendingSnapshots[0].Snapshot, problem)
 	}
-	return c.cfg.Files.storeSnapshot(ctx, s, v.PendingSnapshots[0])
+	return c.cfg.Files.backend(s.Volume).storeSnapshot(ctx, s, v.PendingSnapshots[0])
 }
 
 // merge merges the frozen layers that no pending snapshot needs into the lowest layer, and returns what is left. It
@@ -142,7 +146,7 @@ func (c *Controller) merge(ctx context.Context, v *records.Volume) (*stack, erro
 		if err != nil {
 			return nil, err
 		}
-		if done, err := c.cfg.Files.mergeStep(ctx, s); done || err != nil {
+		if done, err := c.cfg.Files.backend(s.Volume).mergeStep(ctx, s); done || err != nil {
 			return s, err
 		}
 	}

@@ -48,6 +48,7 @@ type Store struct {
 	cfg      StoreConfig
 	log      *slog.Logger
 	reporter reporter
+	rbd      *rbdBackend
 	lifetime context.Context // for connections that outlive the call that opens them
 	work     sync.WaitGroup
 	helper   *volumeio.Client
@@ -79,6 +80,7 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 	}
 	st := &Store{
 		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger}, lifetime: life,
+		rbd:       newRBDBackend(&cfg),
 		transfers: diskfile.NewTransfers(),
 		sets:      map[string]*volumeio.Volume{}, arriving: map[string]*records.Volume{},
 	}
@@ -102,11 +104,7 @@ func (st *Store) Disk(ctx context.Context, account, id string) (*hypervisor.Disk
 	return s.disk(0), nil
 }
 
-func (st *Store) open(ctx context.Context, account, id string) (*stack, error) {
-	v, err := st.reporter.localVolume(ctx, account, id)
-	if err != nil {
-		return nil, err
-	}
+func (st *Store) openVolume(ctx context.Context, v *records.Volume) (*stack, error) {
 	if v.Creating {
 		// A volume from a snapshot is filled in the background through the NBD socket, if possible.
 		v.Filling = v.From.Snapshot != "" && !v.Overlay && !v.MultiAttach && st.socket != ""
@@ -182,6 +180,9 @@ func (st *Store) check(v *records.Volume) error {
 }
 
 func (st *Store) needsCheck(v *records.Volume) bool {
+	if v.Pool != "" {
+		return false
+	}
 	return v.Error != "" || !hostfs.Exists(st.layerPath(v, v.Bottom)) || !hostfs.Exists(st.layerPath(v, v.Top))
 }
 
@@ -194,6 +195,7 @@ func (st *Store) list() (names []string, err error) {
 }
 
 func (st *Store) remove(id string) error {
+	st.rbd.registered.Delete(id)
 	if err := st.closeMirror(id); err != nil {
 		return err
 	}
@@ -223,7 +225,7 @@ func (st *Store) removeUnless(ctx context.Context, id string, needed func() (boo
 func (st *Store) ForgetKeys(ctx context.Context, account string, volumes ...string) error {
 	for _, id := range volumes {
 		v, err := st.cfg.Compute.Hosting.Volume(ctx, account, id)
-		if err == nil && v.Key.Encrypted() {
+		if err == nil && (v.Key.Encrypted() || v.Pool != "") {
 			err = st.cfg.Hypervisor.ForgetKey(ctx, vm.DiskSerial(id))
 		}
 		if err != nil {

@@ -105,7 +105,7 @@ func (st *Store) Arriving(ctx context.Context, account, id string) (*hypervisor.
 	if err != nil {
 		return nil, err
 	}
-	s, err := st.stackOf(ctx, v)
+	s, err := st.backend(v).stackOf(ctx, v)
 	if err != nil {
 		return nil, err
 	}
