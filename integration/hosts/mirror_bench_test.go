@@ -56,7 +56,9 @@ type benchVolume struct {
 func newBenchVolume(b *testing.B, cache string) *benchVolume {
 	r := new(region)
 	b.Cleanup(func() { r.end(b) })
-	r.start(b, 2, "libvirt")
+	r.add(b, "libvirt")
+	r.add(b, "libvirt")
+	r.settle(b)
 	g := &guest{region: r, zone: r.hosts[0].Region + "a"}
 	v := &benchVolume{volume: g.newVolume(b, ec2.CreateVolumeInput{TagSpecifications: mirrorTag("true")}), cache: cache}
 	awaitText(b, inSync, v.status)

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -73,13 +74,14 @@ func New(cfg Config) *Controller {
 	c.thaws = c.newThawQueue()
 	c.volumes = c.newQueue("volume", c.reconcileVolume, c.accountOf)
 	c.snapshots = c.newQueue("volume-snapshot", withoutWorkerSlot(c.reconcileSnapshots), nil)
-	var stale []controller.Source[ID]
+	var stale, due []controller.Source[ID]
 	if _, none := cfg.Files.(NoFiles); !none {
 		stale = append(stale, controller.Resync(mirrorCheck, c.listStaleMirrors))
+		due = append(due, controller.Resync(min(cmp.Or(cfg.ScrubInterval, scrubCheck), scrubCheck), c.listScrubs))
 	}
 	c.mirrors = c.newQueue("volume-mirror", withoutWorkerSlot(c.reconcileMirror), nil, stale...)
 	c.scrubbing = controller.NewFairSemaphore(1, controller.SpareSlots)
-	c.scrubs = c.newQueue("volume-scrub", withoutWorkerSlot(c.reconcileScrub), nil)
+	c.scrubs = c.newQueue("volume-scrub", withoutWorkerSlot(c.reconcileScrub), nil, due...)
 	c.placement = c.newJob("volume-placement", c.enqueueMirrors)
 	c.departures = c.newJob("volume-departure", c.removeDeparted)
 	return c

@@ -9,10 +9,21 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// reconcileScrub compares the two copies of a mirrored volume if that is due. The periodic sweep enqueues every
-// mirrored volume.
+// scrubCheck is the longest interval between two searches for volumes whose scrub is due.
+const scrubCheck = time.Hour
+
+func (c *Controller) listScrubs(ctx context.Context, add func(ID)) error {
+	all, err := c.cfg.Compute.Hosting.VolumesWithWork(kv.AllowStale(ctx, true), c.cfg.Host)
+	for _, id := range all {
+		add(ID(id))
+	}
+	return err
+}
+
+// reconcileScrub compares the two copies of a mirrored volume if that is due.
 func (c *Controller) reconcileScrub(ctx context.Context, id string) error {
 	v, err := c.withWork(ctx, id)
 	if err != nil || v == nil || !v.Protected() || v.Deleting {
