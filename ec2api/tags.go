@@ -28,13 +28,14 @@ func (s *Server) createTags(ctx context.Context, c *Call, in *model.CreateTagsRe
 		list[i] = tags.Tag{Key: opt.Value(in.Tags[i].Key), Value: opt.Value(in.Tags[i].Value)}
 	}
 	// One special tag controls volume mirroring. Check it first, and apply it once the tags are stored.
-	if err := s.cfg.Compute.ApplyMirrorTag(ctx, c.Account(), in.Resources, list, true); err != nil {
+	allow := func(id string) error { return s.authorizeAlso(ctx, c, "ModifyVolume", "volume", id) }
+	if err := s.cfg.Compute.ApplyMirrorTag(ctx, c.Account(), in.Resources, list, true, allow); err != nil {
 		return nil, err
 	}
 	if err := s.cfg.Tags.Create(ctx, c.Account(), in.Resources, list); err != nil {
 		return nil, err
 	}
-	if err := s.cfg.Compute.ApplyMirrorTag(ctx, c.Account(), in.Resources, list, false); err != nil {
+	if err := s.cfg.Compute.ApplyMirrorTag(ctx, c.Account(), in.Resources, list, false, allow); err != nil {
 		return nil, err
 	}
 	return &model.Done{}, nil

@@ -102,6 +102,9 @@ long/mirror-faults: ## 1,500 faults of a mirrored volume's hosts and disks in vi
 long/mirrors: setup/long ## mirrored volumes on three simulated hosts: snapshots, stale mirrors, takeovers, and kills during migrations
 	$(GO) test -tags system,long,mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6
 
+long/backend-changes: setup/long ## ModifyVolume between local files, mirrors and Ceph under a writing guest, with kills
+	$(GO) test -tags system,long,mirrors -timeout 1h -v -run TestBackendChange ./integration/hosts -hosts.disks
+
 long/terraform: setup/long ## version PROVIDER of Terraform's AWS provider against S3, IAM and EC2, with real guests too
 	sh integration/provider.sh $(PROVIDER)
 	$(GO) test -tags system,long,terraform -count=1 -timeout 1h -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/elbapi ./integration/jsonapi ./integration/messaging ./integration/cloudwatch

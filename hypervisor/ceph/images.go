@@ -38,16 +38,27 @@ func (c *Client) Info(ctx context.Context, image string) (info Image, err error)
 	return info, err
 }
 
-// Create creates an image of size bytes, as a clone of the snapshot parent unless that is empty. Several clients can
-// write to a shared image at the same time. After an error, a part of the image may exist.
-func (c *Client) Create(ctx context.Context, image, parent string, size int64, shared bool) error {
+// Use says how an image will be used.
+type Use struct {
+	Shared    bool // several clients write at the same time
+	Encrypted bool
+}
+
+// Create creates an image of size bytes, as a clone of the snapshot parent unless that is empty. After an error, a
+// part of the image may exist.
+func (c *Client) Create(ctx context.Context, image, parent string, size int64, use Use) error {
 	args := []string{"rbd", "create", fmt.Sprintf("--size=%dB", size)}
 	if parent != "" { // with this format, the snapshot need not be protected
 		args = []string{"rbd", "clone", "--rbd-default-clone-format=2", c.spec(parent)}
 	}
 	features := "--image-feature=layering,deep-flatten"
-	if !shared {
-		features += ",exclusive-lock,object-map,fast-diff"
+	if !use.Shared {
+		features += ",exclusive-lock"
+	}
+	// With fast-diff, QEMU asks which blocks have data. For an encrypted image, Ceph 16 answers with offsets that include
+	// the header, so a block copy would drop data (findings/ceph-encrypted-block-status.sh).
+	if !use.Shared && !use.Encrypted {
+		features += ",object-map,fast-diff"
 	}
 	if err := c.do(ctx, append(args, c.spec(image), features, "--object-size=4M")...); err != nil {
 		return err
@@ -101,9 +112,12 @@ func (c *Client) RemoveSnapshot(ctx context.Context, image, name string) error {
 }
 
 // Diff calls found with the ranges that were written or discarded between the snapshots from and to. If from is empty,
-// the ranges cover all data, including that of a clone's parent.
+// the ranges cover all data, including that of a clone's parent. An empty to means the current content.
 func (c *Client) Diff(ctx context.Context, image, from, to string, found func(offset, length int64)) error {
-	args := []string{"rbd", "diff", "--format=json", c.spec(image), "--snap=" + to}
+	args := []string{"rbd", "diff", "--format=json", c.spec(image)}
+	if to != "" {
+		args = append(args, "--snap="+to)
+	}
 	if from != "" {
 		args = append(args, "--from-snap="+from)
 	}

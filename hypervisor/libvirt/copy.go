@@ -20,6 +20,7 @@ const (
 	// A copy fails once it has transferred maxCopyPasses times the size of its disk, or nothing for copyStall.
 	maxCopyPasses = 4
 	copyStall     = 10 * time.Minute
+	minZeroRate   = 10 << 20 // bytes per second
 	pivotPoll     = 5 * time.Millisecond
 )
 
@@ -55,7 +56,13 @@ func (d *Driver) CopyDisk(ctx context.Context, name string, to *hypervisor.Disk,
 	if err != nil {
 		return err
 	}
-	last, advanced := uint64(0), time.Now()
+	if to.RBD == nil {
+		if err := d.keepSparse(ctx, name, to.Serial); err != nil {
+			return err
+		}
+	}
+	// QEMU first zeroes the target, and reports no progress meanwhile. In an encrypted RBD image it writes every block.
+	last, advanced := uint64(0), time.Now().Add(time.Duration(size/minZeroRate)*time.Second)
 	return d.pollDisk(ctx, "copy disk of", name, to.Serial, jobPoll, func(
 		l *lv.Libvirt, dom lv.Domain, disk *lx.DomainDisk,
 	) (bool, error) {
@@ -106,6 +113,24 @@ func (d *Driver) startCopy(ctx context.Context, name string, to *hypervisor.Disk
 	return size, nil
 }
 
+// keepSparse keeps a copy out of Ceph from allocating blocks of zeros. QEMU takes all of a clone or of an encrypted image
+// for data, and libvirt 9 cannot turn on the detection of zeros for the target.
+func (d *Driver) keepSparse(ctx context.Context, name, serial string) error {
+	node := ""
+	err := d.pollDisk(ctx, "copy disk of", name, serial, 0, func(
+		_ *lv.Libvirt, _ lv.Domain, disk *lx.DomainDisk,
+	) (bool, error) {
+		if m := disk.Mirror; m != nil && m.Source != nil && strings.HasPrefix(pathOf(disk.Source), "rbd:") {
+			node = fmt.Sprintf("libvirt-%d-format", m.Source.Index)
+		}
+		return true, nil
+	})
+	if err != nil || node == "" {
+		return err
+	}
+	return d.qemuIO(ctx, name, node+` "reopen -o detect-zeroes=on"`)
+}
+
 // PivotDisk switches a VM to the copy of a disk; see hypervisor.Driver.
 func (d *Driver) PivotDisk(ctx context.Context, name, serial string) error {
 	target := ""
@@ -142,11 +167,15 @@ func (d *Driver) EndCopy(ctx context.Context, name, serial string) error {
 // FlushDisk flushes a disk; see hypervisor.Driver. QEMU has no command for that which reports a failure. But it flushes
 // a disk before it reopens it, and does report a failure then.
 func (d *Driver) FlushDisk(ctx context.Context, name, serial string) error {
+	return d.qemuIO(ctx, name, "-d "+diskAlias+serial+"/virtio-backend reopen")
+}
+
+// qemuIO runs a qemu-io command in an emulator. The command must print nothing but errors.
+func (d *Driver) qemuIO(ctx context.Context, name, arguments string) error {
 	var output string
-	err := d.monitor(ctx, name, "human-monitor-command",
-		object{"command-line": "qemu-io -d " + diskAlias + serial + "/virtio-backend reopen"}, &output)
+	err := d.monitor(ctx, name, "human-monitor-command", object{"command-line": "qemu-io " + arguments}, &output)
 	if err == nil && output != "" {
-		err = fmt.Errorf("flush disk %s of %s: %.300s", serial, name, strings.TrimSpace(output))
+		err = fmt.Errorf("qemu-io %s in %s: %.300s", arguments, name, strings.TrimSpace(output))
 	}
 	return err
 }

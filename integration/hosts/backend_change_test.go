@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -98,54 +99,89 @@ func (v *volume) verifySnapshot(t testing.TB, g *guest, mib int) {
 	testutil.MustGet(v.region.ec2.DeleteVolume(t.Context(), &ec2.DeleteVolumeInput{VolumeId: &restored.id}))(t)
 }
 
+func changeAll(t testing.TB, to types.VolumeType, volumes ...*volume) {
+	t.Helper()
+	for _, v := range volumes {
+		v.changeType(t, to)
+	}
+	for _, v := range volumes {
+		v.awaitBackend(t, to)
+	}
+}
+
+// changeInUse changes volumes under a writer.
+func (g *guest) changeInUse(t testing.TB, to types.VolumeType, volumes ...*volume) {
+	t.Helper()
+	c, began := g.countDurably(t, volumes...), time.Now()
+	changeAll(t, to, volumes...)
+	c.goesOn(t)
+	c.verify(t, g, volumes...)
+	t.Logf("to %s in %v: %d writes, the longest took %v", to, time.Since(began), c.last.Load(),
+		time.Duration(c.longest.Load()))
+}
+
 func TestBackendChangeKeepsDataAndSnapshots(t *testing.T) {
 	g := backendRegion(t)
 	r, boot := g.region, g.sh(t, bootID)
 	root := &volume{region: r, id: *g.describe(t).BlockDeviceMappings[0].Ebs.VolumeId}
-	var both []*volume
-	for n, device := range []string{"/dev/sdf", "/dev/sdg"} {
-		v := g.newVolume(t, ec2.CreateVolumeInput{VolumeType: onLocal, Encrypted: new(n == 1)})
-		v.attach(t, g, device)
-		v.write(t, g, 0)
-		v.snapshot(t)
-		both = append(both, v)
-	}
-	change := func(to types.VolumeType, volumes ...*volume) {
-		for _, v := range volumes {
-			v.changeType(t, to)
-		}
-		for _, v := range volumes {
-			v.awaitBackend(t, to)
-		}
-	}
+	v := g.newVolume(t, ec2.CreateVolumeInput{VolumeType: onLocal})
+	v.attach(t, g, "/dev/sdf")
+	v.write(t, g, 0)
+	v.snapshot(t)
 	for n, to := range allChanges {
-		both[n%2].write(t, g, 1) // a change since the last snapshot, on the former backend
-		c := g.countDurably(t, both...)
-		change(to, both...)
-		c.goesOn(t)
-		c.verify(t, g, both...)
-		t.Logf("to %s: %d writes, the longest took %v", to, c.last.Load(), time.Duration(c.longest.Load()))
-		both[n%2].verifySnapshot(t, g, 0)
-		both[n%2].verifySnapshot(t, g, 2)
+		v.write(t, g, 1) // a change since the last snapshot, on the former backend
+		g.changeInUse(t, to, v)
+		if n < 3 {
+			v.snapshot(t)
+			v.verifySnapshot(t, g, 2)
+		}
 	}
-	change(onCeph, root)
-	change(onMirror, both[1])
+	changeAll(t, onCeph, root)
 	testutil.MustGet(slices.Concat(r.stores, r.hosts)[0].CLI("cluster", "migrate", g.id, r.hosts[2].name))(t)
 	if on, now := r.hostOf(t, g.id), g.sh(t, bootID); on != r.hosts[2] || now != boot {
 		t.Fatalf("the guest is on %s with the boot ID %s, want %s and %s", on.name, now, r.hosts[2].name, boot)
 	}
-	both[0].detach(t)
+	v.detach(t)
 	g.sh(t, "sync")
 	g.stopNow(t)
 	for _, to := range allChanges {
-		change(to, both...)
+		changeAll(t, to, v)
 	}
-	change(onMirror, root)
+	changeAll(t, onMirror, root)
 	g.startAgain(t)
-	both[0].attach(t, g, "/dev/sdf")
-	for _, v := range both {
-		v.verify(t, g)
-		v.verifySnapshot(t, g, 1)
+	v.attach(t, g, "/dev/sdf")
+	v.verify(t, g)
+	v.verifySnapshot(t, g, 1)
+}
+
+func TestBackendChangeOfSparseEncryptedVolumes(t *testing.T) {
+	g := backendRegion(t)
+	// Data between holes, which a wrong block status would drop.
+	const island = "dd if=$d bs=1M skip=196 count=12 iflag=direct status=none | md5sum >/tmp/sum"
+	sumOfIsland := func(v *volume) string {
+		v.sumAfter(t, g, island)
+		return g.sh(t, "cat /tmp/sum")
+	}
+	v := g.newVolume(t, ec2.CreateVolumeInput{VolumeType: onCeph, Encrypted: new(true)})
+	other := g.newVolume(t, ec2.CreateVolumeInput{VolumeType: onLocal, Encrypted: new(true)})
+	v.attach(t, g, "/dev/sdf")
+	other.attach(t, g, "/dev/sdg")
+	v.write(t, g, 201)
+	v.write(t, g, 0)
+	other.write(t, g, 0)
+	want := sumOfIsland(v)
+
+	g.changeInUse(t, onMirror, v, other)
+	if size := testutil.MustGet(os.Stat(v.files(g.region.hosts[0])[0]))(t).Size(); size > 512<<20 {
+		t.Errorf("the copy of a sparse volume takes %d MiB", size>>20)
+	}
+	v.detach(t)
+	changeAll(t, onCeph, v)
+	changeAll(t, onLocal, v)
+	v.attach(t, g, "/dev/sdf")
+	g.changeInUse(t, onCeph, v)
+	if got := sumOfIsland(v); got != want {
+		t.Errorf("the data between holes reads as %s, not %s", got, want)
 	}
 }
 
@@ -159,7 +195,7 @@ func (h *host) awaitLibvirt(t testing.TB, g *guest, condition string) {
 func TestBackendChangeSurvivesKills(t *testing.T) {
 	g := backendRegion(t)
 	r, random := g.region, rand.New(rand.NewPCG(testutil.Seed(t, 0), 0))
-	v := g.newVolume(t, ec2.CreateVolumeInput{VolumeType: onLocal, Encrypted: new(random.IntN(2) == 0)})
+	v := g.newVolume(t, ec2.CreateVolumeInput{VolumeType: onLocal})
 	v.attach(t, g, "/dev/sdf")
 	var faults []int
 	for round := range *changeKills {
@@ -187,7 +223,7 @@ func TestBackendChangeSurvivesKills(t *testing.T) {
 			victim.awaitLibvirt(t, g, `! grep -q '<mirror' $f`)
 			time.Sleep(time.Duration(random.IntN(1500)) * time.Millisecond)
 		} else {
-			time.Sleep(time.Duration(random.IntN(2000)) * time.Millisecond)
+			time.Sleep(time.Duration(random.IntN(4000)) * time.Millisecond)
 		}
 		t.Logf("round %d: to %s, at the pivot: %v, whole host: %v", round, to, atPivot, wholeHost)
 		if wholeHost {

@@ -68,7 +68,9 @@ func TestVolumesAreRedundantOnceAMirrorCanTakeOver(t *testing.T) {
 		create("VolumeType=gp3", "single-copy")
 		change("ModifyVolume", "VolumeId=%s&VolumeType=gp3", "single-copy")
 		change("CreateTags", "ResourceId.1=%s&Tag.1.Key=aureole:mirror&Tag.1.Value=true", "mirrored")
-		change("CreateTags", "ResourceId.1=%s&Tag.1.Key=aureole:mirror&Tag.1.Value=false", "single-copy")
+		const unmirror = "ResourceId.1=%s&Tag.1.Key=aureole:mirror&Tag.1.Value=false"
+		c.createUser(allow("ec2:CreateTags", "")).wantError(api("ec2:CreateTags", unmirror, early), "UnauthorizedOperation")
+		change("CreateTags", unmirror, "single-copy")
 
 		for _, n := range nodes[:2] {
 			c.node.MustCLI("cluster", "drain", "--instances-only", n.Name)

@@ -70,6 +70,7 @@ func Suites() []Suite {
 		{"long/roles", 12, 1, 4, Libvirt, ""},
 		{"long/deaths", 15, 0.5, 4, Libvirt | Random, ""},
 		{"long/mirrors", 8, 1, 4, Libvirt, ""},
+		{"long/backend-changes", 12, 1, 4, Libvirt | Random, ""},
 		{"long/automation", 6, 1, 4, Libvirt, ""},
 		{"long/kills", 6, 0.5, 2, Libvirt | Random, ""},
 

@@ -99,6 +99,10 @@ func followType(tx *records.Tx, d *records.Volume) error {
 
 // changeBackend schedules the move of a volume to another backend.
 func changeBackend(tx *records.Tx, d *records.Volume, to string) error {
+	if d.MultiAttach { // each VM would copy only its own writes
+		return records.Unsupportedf("The type %s uses other storage, to which a Multi-Attach volume cannot move. "+
+			"Create another volume from a snapshot of this one.", d.Type)
+	}
 	if d.Diverged { // the move would keep the primary copy, which may be the corrupt one
 		return errs.New(errs.Conflict, records.WrongState,
 			"The volume '%s' differs from its mirror. Ask the operator to resolve that first.", d.ID).On(d.ID)
@@ -140,11 +144,9 @@ func backendFor(tx *records.Tx, d *records.Volume, tagged tags.Set) (string, err
 	}
 	tag, _ := tagged.Get(MirrorTag)
 	switch mapped := types.Backend(d.Type); {
-	case d.MultiAttach:
-		return records.BackendLocal, nil
 	case records.PoolOfBackend(mapped) != "":
 		return mapped, nil
-	case tag == "false":
+	case d.MultiAttach, tag == "false":
 		return records.BackendLocal, nil
 	case tag == "true", settings.Mirror:
 		return records.BackendMirror, nil

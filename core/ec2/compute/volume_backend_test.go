@@ -74,7 +74,7 @@ func TestVolumeNeverSwitchesToAnEndedAttempt(t *testing.T) {
 	}
 
 	testutil.Must(t, c.ApplyMirrorTag(ctx, v.Account, []string{v.ID},
-		tags.Set{{Key: compute.MirrorTag, Value: "true"}}, false))
+		tags.Set{{Key: compute.MirrorTag, Value: "true"}}, false, func(string) error { return nil }))
 	testutil.Must(t, hosting.VolumeModified(ctx, read()))
 	if now := report(begin(), records.ChangeSwitch); !now.Mirrored || now.Protected() || now.Copy == 0 {
 		t.Fatalf("after a switch, the volume should use the copy, and wait for a mirror: %+v", now)

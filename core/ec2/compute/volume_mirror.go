@@ -15,9 +15,9 @@ import (
 // gets a row that tells it to remove its files.
 
 // ApplyMirrorTag begins to add or to remove the mirrors of the volumes among resources if the tags request it. If dry
-// is set, it only validates.
+// is set, it only validates. allow can refuse each volume that would change.
 func (s *Service) ApplyMirrorTag(
-	ctx context.Context, account string, resources []string, list []tags.Tag, dry bool,
+	ctx context.Context, account string, resources []string, list []tags.Tag, dry bool, allow func(id string) error,
 ) error {
 	n := slices.IndexFunc(list, func(t tags.Tag) bool { return t.Key == MirrorTag })
 	for _, id := range resources {
@@ -40,6 +40,9 @@ func (s *Service) ApplyMirrorTag(
 				return false, err
 			case d.Deleting || d.Error != "":
 				return false, records.VolumeStateError(d)
+			}
+			if err := allow(id); err != nil {
+				return false, err
 			}
 			if err := beginModification(tx, d); err != nil {
 				return false, err

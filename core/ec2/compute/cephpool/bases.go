@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/diskfile"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/hypervisor/ceph"
 )
 
 // base is the record of an RBD image with the disk of an AMI, from which volumes are cloned. A storage node imports it,
@@ -161,7 +162,7 @@ func (s *Service) reconcileBase(ctx context.Context, name string) (controller.Re
 // importBase creates the image and its snapshot, and sets b.ID.
 func (s *Service) importBase(ctx context.Context, p *pool, b *base) error {
 	create := func(size int64, write func(io.WriterAt) error) error {
-		if err := p.client.Create(ctx, b.Image, "", size, false); err != nil {
+		if err := p.client.Create(ctx, b.Image, "", size, ceph.Use{}); err != nil {
 			return err
 		}
 		if err := p.client.Write(ctx, b.Image, write); err != nil {

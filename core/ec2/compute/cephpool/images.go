@@ -144,7 +144,8 @@ func (t *task) create(ctx context.Context) error {
 		return err
 	}
 	c := t.pool.client
-	err := c.Create(ctx, t.Image, t.Parent, ImageSize(t.volume), t.volume.MultiAttach)
+	err := c.Create(ctx, t.Image, t.Parent, ImageSize(t.volume),
+		ceph.Use{Shared: t.volume.MultiAttach, Encrypted: t.volume.Key.Encrypted()})
 	if errors.Is(err, ceph.ErrNotFound) && t.Parent != "" {
 		return cmp.Or(t.checkParent(ctx), err)
 	} else if err != nil {

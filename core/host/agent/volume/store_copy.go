@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"iter"
 	"path/filepath"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/cephpool"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -35,10 +37,13 @@ func (st *Store) copyData(
 		switch {
 		case err != nil:
 			return err
-		case live:
-			return st.cfg.Hypervisor.CopyDisk(ctx, v.Instance, to, progress)
+		case !live:
+			return copyBlocks(ctx, from, to, progress)
 		}
-		return st.copyBlocks(ctx, from, to, progress)
+		if err = st.cfg.Hypervisor.CopyDisk(ctx, v.Instance, to, progress); err == nil && next.Pool != "" {
+			_, err = st.rbd.ask(ctx, next, cephpool.Register) // from the switch on, a takeover must fence the VM
+		}
+		return err
 	}
 	if next.Pool != "" {
 		return live, records.ChangeSwitch, run(ctx)
@@ -48,6 +53,13 @@ func (st *Store) copyData(
 
 // createTarget durably creates the empty data of next, a record from [records.Volume.Switched].
 func (st *Store) createTarget(ctx context.Context, next *records.Volume, live bool) (*hypervisor.Disk, error) {
+	if next.Pool != "" {
+		s, err := st.rbd.stackOf(ctx, next)
+		if err != nil {
+			return nil, err
+		}
+		return s.disk(0), nil
+	}
 	s, err := st.stackOf(ctx, next)
 	if err != nil {
 		return nil, err
@@ -67,11 +79,17 @@ func (st *Store) createTarget(ctx context.Context, next *records.Volume, live bo
 	return s.disk(0), err
 }
 
-// copyBlocks durably copies a volume that no VM has open.
-func (st *Store) copyBlocks(ctx context.Context, from *stack, to *hypervisor.Disk, progress func(int)) (err error) {
+// copyBlocks durably copies a volume that no VM has open. The writer needs no fencing: the volume can switch to the
+// copy only after the writer has exited.
+func copyBlocks(ctx context.Context, from *stack, to *hypervisor.Disk, progress func(int)) (err error) {
 	d := from.disk(0)
 	d.ReadOnly = true
-	blocks, err := image.Blocks(ctx, d, chunk.Size, 0)
+	var blocks iter.Seq2[int64, bool]
+	if d.RBD != nil {
+		blocks, err = changedBlocks(ctx, d, "", int64(from.SizeGiB)<<30)
+	} else {
+		blocks, err = image.Blocks(ctx, d, chunk.Size, 0)
+	}
 	if err != nil {
 		return err
 	}
