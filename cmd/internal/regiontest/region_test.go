@@ -133,6 +133,7 @@ func (r *region) startHosts(count int) {
 	r.size = max(r.size, count)
 	if r.image == "" {
 		r.image = r.clientOf(r.front.AccessKey, r.front.SecretKey).publishImage()
+		testutil.MustGet(r.admin.MapVolumeType(r.t.Context(), "default", "local"))(r.t) // the tests tag their mirrors
 	}
 }
 

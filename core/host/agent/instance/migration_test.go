@@ -37,6 +37,7 @@ func (d *departures) InstanceOn(ctx context.Context, host, id string) (*records.
 }
 
 func (*departures) Lock(context.Context, ...string) (func(), error)              { return func() {}, nil }
+func (*departures) LockGuest(context.Context, string) (func(), error)            { return func() {}, nil }
 func (*departures) SendFinal(context.Context, []*records.Volume, []string) error { return nil }
 func (*departures) RetryMove(ctx context.Context, _ *records.Instance) error     { return ctx.Err() }
 
