@@ -49,9 +49,11 @@ run: $(BUILD) ## build and serve, by default from ./data on 127.0.0.1:9000
 uninstall: $(BUILD) ## undo what "make run" has installed and changed on this machine; the data stays
 	@exec sh cmd/aureole/uninstall.sh ./$(BIN)
 
-cluster: $(BUILD) $(if $(WHAT),setup/$(WHAT)) ## three simulated hosts on this machine, as root; WHAT=vitess keeps the object index in Vitess
+cluster: $(BUILD) $(if $(WHAT),setup/$(WHAT)) ## three simulated hosts on this machine, as root; WHAT=vitess keeps the object index in Vitess, WHAT=ceph the volumes in Ceph
 ifeq ($(WHAT),vitess)
 	@VITESS=data-vitess/vitess exec sh cmd/aureole/cluster.sh ./$(BIN) data-vitess/nodes
+else ifeq ($(WHAT),ceph)
+	@CEPH=data-ceph/ceph exec sh cmd/aureole/cluster.sh ./$(BIN) data-ceph/nodes
 else
 	@exec sh cmd/aureole/cluster.sh ./$(BIN) $(ARGS)
 endif
@@ -108,7 +110,7 @@ build-gate:
 
 bench: bench/$(or $(WHAT),server) ## benchmark the server, or run the benchmark that WHAT names
 
-setup: setup/$(or $(WHAT),long) ## install the long tier's dependencies, or those of WHAT=system, console or vitess; needs root
+setup: setup/$(or $(WHAT),long) ## install the long tier's dependencies, or those of WHAT=system, console, vitess or ceph; needs root
 
 setup/%:
 	$(if $(filter system long,$*),bash .ci/compiler)

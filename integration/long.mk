@@ -102,8 +102,14 @@ long/mirror-faults: ## 1,500 faults of a mirrored volume's hosts and disks in vi
 long/mirrors: setup/long ## mirrored volumes on three simulated hosts: snapshots, stale mirrors, takeovers, and kills during migrations
 	$(GO) test -tags system,long,mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6
 
-long/backend-changes: setup/long ## ModifyVolume between local files, mirrors and Ceph under a writing guest, with kills
+long/backend-changes: setup/long setup/ceph ## ModifyVolume between local files, mirrors and Ceph under a writing guest, with kills
 	$(GO) test -tags system,long,mirrors -timeout 1h -v -run TestBackendChange ./integration/hosts -hosts.disks
+
+long/backends: setup/long setup/ceph ## the conformance suite for local, mirrored and Ceph volumes, and Ceph's own features, with real guests
+	$(GO) test -tags system,long,mirrors -count=1 -timeout 1h -v -run 'TestBackendConformance|TestCeph' ./integration/hosts -hosts.disks
+
+long/rbd: setup/ceph ## keys, fencing and 60 faults on a real Ceph, with a verifying writer and no guests
+	$(GO) test -tags system,long,mirrors -count=1 -timeout 3h -v -run TestRBD ./core/host/agent/volume -rbd.faults $(call size,60,300) $(ARGS)
 
 long/terraform: setup/long ## version PROVIDER of Terraform's AWS provider against S3, IAM and EC2, with real guests too
 	sh integration/provider.sh $(PROVIDER)
@@ -185,6 +191,9 @@ bench/network: setup/system ## flows and changes in a large VPC against a small 
 bench/balancer: setup/system ## load balancers against plain routing and HAProxy; needs root, 2 minutes
 	command -v haproxy && command -v wrk || apt-get install -y --no-install-recommends haproxy wrk
 	$(GO) test -tags system -timeout 1h -run '^$$' -bench Balancer -benchtime 9x ./core/ec2/dataplane/truthtable
+
+bench/rbd: setup/ceph ## a volume in Ceph against bare QEMU on the same pool; needs root, 2 minutes
+	$(GO) test -tags system,long,mirrors -run '^$$' -bench RBD -benchtime 41x ./core/host/agent/volume
 
 bench/years: setup/system ## the seeks and the speed of a scrub, and uploads beside a frozen disk; needs root
 	$(GO) test -tags system,long -count=1 -timeout 30m -v -run InOrder -bench . -benchtime 1x ./integration/years

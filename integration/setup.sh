@@ -9,6 +9,7 @@
 # setup.sh server includes none either. It makes the disks of two Debian servers and of a Debian guest, and the
 # previous package.
 # setup.sh console includes none either. It installs Node.js and Chromium.
+# setup.sh ceph installs only Ceph and QEMU's driver for it.
 # setup.sh vitess installs only MySQL, etcd and Vitess. Vitess is built from its sources, which takes nine CPU minutes.
 #
 # The script needs root on Debian, and micromamba. Programs that do not come from Debian go into the test cache:
@@ -241,6 +242,8 @@ vitess_tier() {
 	once databases/vitess/vtgate "$(checksum "$here/vitess/programs/go.mod")" vitess_programs
 }
 
+ceph_tier() { debian ceph-common ceph-mon ceph-osd iproute2 procps qemu-block-extra qemu-utils; }
+
 system_tier() {
 	debian busybox curl iproute2 iptables isc-dhcp-client nftables nginx-light ntpsec-ntpdig oathtool openssh-client \
 		bind9-dnsutils openssl pebble python3 python3-venv restic sqlite3
@@ -389,8 +392,8 @@ console_tier() {
 }
 
 case $tier in
-system | long | automation | dist | console | vitess | migration | queues | server) ;;
-*) fail "usage: setup.sh system|long|automation|dist|console|vitess|migration|queues|server" ;;
+system | long | automation | dist | console | vitess | ceph | migration | queues | server) ;;
+*) fail "usage: setup.sh system|long|automation|dist|console|vitess|ceph|migration|queues|server" ;;
 esac
 [ "$(id -u)" = 0 ] || fail "the $tier tests need root; \"make test\" does not"
 # The release gate runs suites side by side, and they share apt and the cache. With --close, a daemon that this script
@@ -399,7 +402,7 @@ esac
 mkdir -p "$cache/bin" "$cache/stamps"
 
 case $tier in
-dist | console | vitess | migration | queues | server)
+dist | console | vitess | ceph | migration | queues | server)
 	"${tier}_tier"
 	exit
 	;;

@@ -71,7 +71,7 @@ func (r release) content(f file) *files.Content {
 func (r release) adaptToDebian(info *nfpm.Info) {
 	info.Deb.Predepends = []string{"passwd"}
 	info.Recommends = []string{"ca-certificates"}
-	info.Suggests = []string{"awscli", "libvirt-daemon-system"}
+	info.Suggests = []string{"awscli", "libvirt-daemon-system", "ceph-common", "qemu-block-extra"}
 	for _, c := range info.Contents {
 		// Debian keeps the zsh completions of packages in a different directory.
 		c.Destination = strings.Replace(c.Destination, "/zsh/site-functions/", "/zsh/vendor-completions/", 1)

@@ -3,6 +3,7 @@
 # Usage: cluster.sh BINARY [DIRECTORY]. Ctrl-C stops the nodes and removes the network. The next run reuses their data.
 # With AUREOLE_HYPERVISOR=off they run no instances, and nothing is installed.
 # With VITESS=DIRECTORY ("make cluster WHAT=vitess") their index is in a Vitess on further simulated machines (vitess.sh).
+# With CEPH=DIRECTORY ("make cluster WHAT=ceph") their volumes are in a Ceph with three OSDs (ceph.sh).
 set -eu
 bin=$1 dir=${2:-data-cluster} net=198.19.254 public=198.19.253.0/24 bridge=aureole-demo
 here=$(dirname "$0")
@@ -20,6 +21,7 @@ stop() {
 	trap '' INT TERM HUP
 	for n in 1 2 3; do sh "$here/host.sh" off "$dir/$n"; done
 	[ -z "${VITESS:-}" ] || sh "$here/vitess.sh" "$VITESS" down
+	[ -z "${CEPH:-}" ] || sh "$here/ceph.sh" "$CEPH" down
 	ip link delete $bridge
 }
 trap stop EXIT
@@ -32,6 +34,10 @@ if [ -n "${VITESS:-}" ]; then
 	echo "Starting Vitess with two shards of three MySQL servers each. That takes about a minute."
 	sh "$here/vitess.sh" "$VITESS" up $bridge $net
 	index="--index-store '$(cat "$VITESS/url")'"
+fi
+if [ -n "${CEPH:-}" ]; then
+	echo "Starting Ceph with one monitor and three OSDs."
+	sh "$here/ceph.sh" "$CEPH" up $net.254:3300 3
 fi
 
 start() { # number, token
@@ -64,6 +70,10 @@ for n in 2 3; do
 done
 await 3
 await 1
+if [ -n "${CEPH:-}" ]; then
+	"$bin" admin ceph add ceph --pool volumes --monitors $net.254:3300 --key-file "$CEPH/key" --data "$dir/1/data"
+	"$bin" admin volume map default ceph --data "$dir/1/data" >/dev/null
+fi
 image=
 [ "$AUREOLE_HYPERVISOR" != libvirt ] || image=$("$bin" image tiny --data "$dir/1/data") || true
 for _ in $(seq 20); do "$bin" cluster status --data "$dir/1/data" | grep -q 'may fail' && break; sleep 0.5; done
@@ -77,8 +87,7 @@ END
 [ -z "$image" ] || cat <<END
     (umask 077; aws ec2 create-key-pair --key-name demo --key-type ed25519 --query KeyMaterial --output text >$dir/demo.pem)
     aws ec2 authorize-security-group-ingress --group-name default --protocol tcp --port 22 --cidr 0.0.0.0/0
-    aws ec2 run-instances --image-id $image --instance-type t3.nano --key-name demo --count 3 \\
-        --tag-specifications 'ResourceType=volume,Tags=[{Key=aureole:mirror,Value=true}]'
+    aws ec2 run-instances --image-id $image --instance-type t3.nano --key-name demo --count 3
     aws ec2 describe-instances --query 'Reservations[].Instances[].PublicIpAddress'
     ssh -i $dir/demo.pem root@ADDRESS    # the guests reach each other, but not the internet
 END
@@ -86,6 +95,10 @@ cat <<END
     $bin cluster status --data $dir/1/data
     sh $here/host.sh off $dir/2    # cuts the power of member2
     sh $dir/2/on
+END
+[ -z "${CEPH:-}" ] || cat <<END
+    sh $here/ceph.sh $CEPH rbd ls -l volumes
+    sh $here/ceph.sh $CEPH off osd.1    # kills an OSD; "on" starts it again
 END
 [ -z "$index" ] || cat <<END
     vitess() { sh $here/vitess.sh $VITESS "\$@"; }
@@ -96,6 +109,6 @@ END
 END
 cat <<END
 
-  The logs are in $dir${VITESS:+ and $VITESS}. Ctrl-C turns all nodes off.
+  The logs are in $dir${VITESS:+ and $VITESS}${CEPH:+ and $CEPH}. Ctrl-C turns all nodes off.
 END
 while sleep 1; do :; done

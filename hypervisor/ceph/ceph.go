@@ -59,7 +59,6 @@ func (c *Client) run(ctx context.Context, r command) error {
 	limited, cancel := context.WithTimeout(ctx, r.limit)
 	defer cancel()
 	cmd := exec.CommandContext(limited, r.args[0], r.args[1:]...)
-	// With the default "cephx, none", a wrong key looks like a timeout.
 	cmd.Env = []string{"LC_ALL=C", "PATH=/usr/local/bin:/usr/bin:/bin", fmt.Sprintf(
 		"CEPH_ARGS=-c /dev/null --keyring=/dev/null --auth_client_required=cephx %s -m %s --id %s --key=%s",
 		timeouts, strings.Join(c.Monitors, ","), c.User, string(c.Key))}
@@ -79,6 +78,9 @@ func (c *Client) run(ctx context.Context, r command) error {
 		return ctx.Err()
 	case errors.Is(err, exec.ErrNotFound):
 		return fmt.Errorf("%w; install the package ceph-common on this node", err)
+	// With a wrong key, the program tries again until its connection times out.
+	case bytes.Contains(stderr.data, []byte("handle_auth_bad_method")):
+		err = ErrDenied
 	case limited.Err() != nil, code == syscall.ETIMEDOUT, says("timed out"):
 		err = ErrTimeout
 	case code == syscall.EACCES, says("(1) Operation not permitted"), says("ermission denied"):

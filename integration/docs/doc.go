@@ -8,5 +8,5 @@
 //	<!-- test: no server -->     libvirtd, but no server: the page starts its own
 //	<!-- test: dist -->          the page installs packages, and "make test-long WHAT=dist" runs it
 //	<!-- test: migration -->     the page needs another store, and "make test-long WHAT=migration" runs it
-//	<!-- needs: docker -->       the next block is not run; also kubernetes, systemd, vault, pair and internet
+//	<!-- needs: docker -->       the next block is not run; also kubernetes, systemd, vault, pair, internet and ceph
 package docs

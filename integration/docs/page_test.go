@@ -61,7 +61,8 @@ func parse(text string) (p page, err error) {
 			}
 		case m[1] == "test" && slices.Contains([]string{"guests", "no server", "dist", "migration"}, m[2]):
 			p.kind = m[2]
-		case m[1] == "needs" && slices.Contains(strings.Fields("docker kubernetes systemd vault pair internet"), m[2]):
+		case m[1] == "needs" &&
+			slices.Contains(strings.Fields("docker kubernetes systemd vault pair internet ceph"), m[2]):
 			marked = true
 		default:
 			return p, fmt.Errorf("line %d: unknown comment %s", n+1, line)

@@ -44,6 +44,7 @@ func (c *Client) CephPools(ctx context.Context) (all []CephPool, err error) {
 
 func (h *handler) addCephPool(r *http.Request) (any, error) {
 	var in cephpool.Registration
+	defer func() { in.Key = "" }() // keeps the key out of the audit log
 	if err := readJSON(r, &in); err != nil {
 		return nil, err
 	}

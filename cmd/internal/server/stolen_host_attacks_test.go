@@ -19,6 +19,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/cephpool"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/flowlog"
@@ -55,7 +56,7 @@ func (th *thief) attacks() map[string]func(peer.Method) {
 		"join":    th.join, "usage of a device": th.useDevices, "status": th.readStatus, "client": th.passClient,
 		"secret": th.askSecrets, "identity document": th.askSignature, "certificate": th.askCertificate,
 		"log": th.deliverLogs, "metrics": th.forgeMetrics, "report": th.report,
-		"read content": th.transfer, "upload": th.transfer,
+		"read content": th.transfer, "upload": th.transfer, "RBD image": th.askCephKey,
 	}
 }
 
@@ -134,6 +135,22 @@ func (th *thief) askSignature(peer.Method) {
 	signed, err := base64.StdEncoding.DecodeString(text)
 	if !bytes.Contains(signed, []byte(th.own.ID)) || !bytes.Contains(signed, []byte(th.own.PrivateIP)) {
 		th.Errorf("the identity of its own instance is %q, %v", signed, err)
+	}
+}
+
+func (th *thief) askCephKey(peer.Method) {
+	pools := hostapi.Pools{Client: &hostapi.Client{Bulk: th.transport}}
+	image := records.RBDImage{Pool: "ceph", Name: th.foreign.Disks[0].Volume}
+	row := records.VolumeRow(th.foreign.Account, image.Name)
+	th.commit(forged(th.hostile, row, func(d *records.Volume) { d.Pool = image.Pool }))
+	defer th.commit(forged(th.hostile, row, func(d *records.Volume) { d.Pool = "" }))
+	for _, i := range []*records.Instance{th.foreign, th.own} {
+		for _, op := range []cephpool.Op{cephpool.Open, cephpool.Reclaim, cephpool.MarkFilled} {
+			r := cephpool.Request{Op: op, Account: i.Account, Volume: i.Disks[0].Volume, Image: image}
+			if _, err := pools.Serve(th.Context(), th.serverID, r); errs.KindOf(err) != errs.Denied {
+				th.Errorf("the request %+v returned %v, want a denial", r, err)
+			}
+		}
 	}
 }
 
