@@ -90,7 +90,8 @@ func (d *Driver) CopyDisk(ctx context.Context, name string, to *hypervisor.Disk,
 func (d *Driver) startCopy(ctx context.Context, name string, to *hypervisor.Disk) (uint64, error) {
 	x := diskXML(to, "")
 	text, err := (&lx.DomainDisk{
-		Driver: &lx.DomainDiskDriver{Type: x.Driver.Type}, Source: x.Source, BackingStore: &lx.DomainDiskBackingStore{},
+		Driver: &lx.DomainDiskDriver{Type: x.Driver.Type}, Source: forHotplug(x.Source),
+		BackingStore: &lx.DomainDiskBackingStore{},
 	}).Marshal()
 	if err != nil {
 		return 0, err

@@ -66,6 +66,18 @@ func (d *Driver) AttachDisk(ctx context.Context, name string, disk *hypervisor.D
 	if err := disk.Validate(); err != nil {
 		return fmt.Errorf("attach disk to %s: %w: %w", name, hypervisor.ErrInvalid, err)
 	}
+	if disk.RBD == nil || disk.Key == "" {
+		return d.attachDisk(ctx, name, disk)
+	}
+	return d.whilePaused(ctx, name, func() error {
+		if err := d.attachDisk(ctx, name, disk); err != nil {
+			return err
+		}
+		return d.useLibrbd(ctx, name, disk.Serial)
+	})
+}
+
+func (d *Driver) attachDisk(ctx context.Context, name string, disk *hypervisor.Disk) error {
 	return d.withDomain(ctx, "attach disk to", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		v, err := readViews(l, dom)
 		if err != nil {
@@ -106,6 +118,9 @@ func (d *Driver) AttachDisk(ctx context.Context, name string, disk *hypervisor.D
 			return err
 		}
 		x := diskXML(disk, target)
+		if v.now != nil { // the next Define corrects the persistent description
+			x.Source = forHotplug(x.Source)
+		}
 		if v.next.IOThreads == 0 || v.now != nil && v.now.IOThreads == 0 { // an older version has defined the VM
 			x.Driver.IOThread = nil
 		}
@@ -250,6 +265,14 @@ func (d *Driver) detach(ctx context.Context, op, name string, find func(views) (
 
 // ResizeDisk grows a disk of a running VM; see hypervisor.Driver.
 func (d *Driver) ResizeDisk(ctx context.Context, name, serial string, size int64) error {
+	// A copy into an encrypted RBD image has written every block, but the new blocks are unwritten.
+	source, _, err := d.needsLibrbd(ctx, name, serial)
+	if source != nil {
+		err = d.whilePaused(ctx, name, func() error { return d.useLibrbd(ctx, name, serial) })
+	}
+	if err != nil {
+		return err
+	}
 	return d.onDisk(ctx, "resize disk of", name, serial,
 		func(l *lv.Libvirt, dom lv.Domain, v views, target string) error {
 			if v.now == nil {

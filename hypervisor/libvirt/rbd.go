@@ -74,34 +74,43 @@ func (d *Driver) freezeWithRBD(ctx context.Context, name string, disks []hypervi
 // from its snapshot until the end of the transaction, so no snapshot has a write that depends on one that another
 // snapshot lacks.
 func (d *Driver) snapshotRBD(ctx context.Context, name string, disks []hypervisor.Disk) error {
-	var devices []struct {
-		QDev     string
-		Inserted struct {
-			Node string `json:"node-name"`
-		}
-	}
-	if err := d.monitor(ctx, name, "query-block", object{}, &devices); err != nil {
-		return err
-	}
-	nodes := map[string]string{}
-	for _, dev := range devices {
-		nodes[dev.QDev] = dev.Inserted.Node
-	}
 	var actions []object
 	for _, disk := range disks {
 		if disk.RBD == nil {
 			continue
 		}
-		node := nodes["/machine/peripheral/"+diskAlias+disk.Serial+"/virtio-backend"]
-		if node == "" {
-			return fmt.Errorf("%w: disk %s", hypervisor.ErrNotFound, disk.Serial)
+		top, err := d.topNode(ctx, name, disk.Serial)
+		if err != nil {
+			return err
 		}
-		snapshot := object{"device": node, "name": disk.RBD.Snapshot}
+		snapshot := object{"device": top.Name, "name": disk.RBD.Snapshot}
 		// An interrupted call may have left the snapshot. If that cannot be removed, the transaction fails.
 		_ = d.monitor(ctx, name, "blockdev-snapshot-delete-internal-sync", snapshot, nil)
 		actions = append(actions, object{"type": "blockdev-snapshot-internal-sync", "data": snapshot})
 	}
 	return d.monitor(ctx, name, "transaction", object{"actions": actions}, nil)
+}
+
+// devicePath returns the emulator's name for the device of a disk.
+func devicePath(serial string) string {
+	return "/machine/peripheral/" + diskAlias + serial + "/virtio-backend"
+}
+
+// topNode returns the block node to which the device of a disk sends its requests.
+func (d *Driver) topNode(ctx context.Context, name, serial string) (blockNode, error) {
+	var devices []struct {
+		QDev     string
+		Inserted blockNode
+	}
+	if err := d.monitor(ctx, name, "query-block", object{}, &devices); err != nil {
+		return blockNode{}, err
+	}
+	for _, dev := range devices {
+		if dev.QDev == devicePath(serial) {
+			return dev.Inserted, nil
+		}
+	}
+	return blockNode{}, fmt.Errorf("%w: disk %s", hypervisor.ErrNotFound, serial)
 }
 
 // whileQuiesced calls f while the guest's file systems are frozen. After an error the guest needs Thaw.

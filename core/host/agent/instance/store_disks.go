@@ -3,6 +3,7 @@ package instance
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
@@ -17,7 +18,8 @@ const forcedDetachTimeout = 5 * time.Second
 
 func (st *Store) plugDisk(ctx context.Context, i *records.Instance, d records.Disk) error {
 	have, err := st.cfg.Hypervisor.Disks(ctx, i.ID)
-	if err != nil || have[vm.DiskSerial(d.Volume)] != nil {
+	// An RBD image is attached in several steps, which a second call completes.
+	if open := have[vm.DiskSerial(d.Volume)]; err != nil || open != nil && !strings.HasPrefix(open[0], "rbd:") {
 		return err
 	}
 	release, err := st.cfg.Volumes.Lock(ctx, d.Volume)

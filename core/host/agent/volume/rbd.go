@@ -100,7 +100,6 @@ func (b *rbdBackend) acquire(ctx context.Context, v *records.Volume) (g cephpool
 	op := cephpool.Open
 	if len(users) == 0 && v.Host == b.cfg.Host {
 		op = cephpool.OpenIdle
-		b.registered.Delete(v.ID)
 	}
 	for g, err = b.ask(ctx, v, op); err == nil && g.RBD == nil; g, err = b.ask(ctx, v, op) {
 		if !controller.Sleep(ctx, basePoll) {
@@ -253,8 +252,7 @@ func (b *rbdBackend) register(ctx context.Context, i *records.Instance, id, sour
 	if err != nil {
 		return err
 	}
-	// A Multi-Attach volume can be attached to the same VM again without ever being idle.
-	if _, err = b.ask(ctx, v, cephpool.Register); err == nil && !v.MultiAttach {
+	if _, err = b.ask(ctx, v, cephpool.Register); err == nil {
 		b.registered.Store(id, rbdClient{source, pid})
 	}
 	return err
@@ -272,6 +270,9 @@ func (b *rbdBackend) resize(ctx context.Context, s *stack) error {
 	for _, instance := range users { // an emulator would not notice that the image has grown
 		err = errors.Join(err, hv.ResizeDisk(ctx, instance, d.Serial, int64(s.SizeGiB)<<30),
 			hv.LimitDisk(ctx, instance, d.Serial, d.Limits))
+	}
+	if err == nil && d.Key != "" { // the hypervisor may have opened the image again
+		_, err = b.ask(ctx, s.Volume, cephpool.Register)
 	}
 	return err
 }

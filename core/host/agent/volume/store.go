@@ -97,6 +97,7 @@ func (st *Store) Close() {
 // Disk returns a volume as a disk for a VM. It creates the volume's files if the volume never had any. The caller holds
 // the volume's lock.
 func (st *Store) Disk(ctx context.Context, account, id string) (*hypervisor.Disk, error) {
+	st.rbd.registered.Delete(id) // the VM is about to become a new client
 	s, err := st.open(ctx, account, id)
 	if err != nil {
 		return nil, err
