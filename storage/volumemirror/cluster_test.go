@@ -35,6 +35,12 @@ func (r *record) promote(inSync bool) {
 	r.Epoch++
 }
 
+func (r *record) failOver() {
+	if r.InSync {
+		r.promote(false)
+	}
+}
+
 // cluster is two hosts that use the package as its documentation asks, with a guest on the primary. Nothing stops the
 // guest of a host that was declared lost, so the mirror's own fencing is all that protects the volume.
 type cluster struct {
@@ -145,8 +151,8 @@ func (h *host) partition(on bool) {
 func (h *host) stayAway(d time.Duration) {
 	time.Sleep(min(d, lease))
 	h.update(func(r *record) {
-		if d > lease && r.primary == h.number && r.InSync {
-			r.promote(false)
+		if d > lease && r.primary == h.number {
+			r.failOver()
 		}
 	})
 	time.Sleep(d - lease)
@@ -188,8 +194,8 @@ func (p *process) owned() (record, bool) { return p.asPrimary(func(*record) {}) 
 
 func (p *process) reportFailure() {
 	p.asPrimary(func(r *record) {
-		if set := p.set.Load(); set != nil && set.Failure() != nil && r.InSync {
-			r.promote(false)
+		if set := p.set.Load(); set != nil && set.Failure() != nil {
+			r.failOver()
 		}
 	})
 }
@@ -221,12 +227,14 @@ func (p *process) reconcile() {
 
 func (p *process) open() {
 	set := volumemirror.NewSet(p.files, p.markStale)
+	stuck := time.AfterFunc(volumemirror.DiskTimeout, func() { p.asPrimary((*record).failOver) })
 	p.roles.Lock()
 	p.endRole()
+	stuck.Stop()
 	p.endRole = set.Close
 	p.set.Store(set)
 	p.roles.Unlock()
-	if set.Open(p.ctx) != nil {
+	if p.primary() != p.host || set.Open(p.ctx) != nil {
 		set.Close()
 		return
 	}

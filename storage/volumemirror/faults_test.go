@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,13 +18,15 @@ import (
 
 var rounds = flag.Int("mirror.rounds", testutil.Size(1, 10), "how often each fault strikes each host")
 
+var only = flag.String("mirror.faults", "", "a regular expression that selects the faults")
+
 type fault struct {
 	name   string
 	strike func(*host) // returns when the fault is over
 }
 
 func faults() []fault {
-	return []fault{
+	return slices.DeleteFunc([]fault{
 		{"dead disk", func(h *host) { h.loseDisk(func() { h.disk.fault = syscall.EIO }) }},
 		{"read-only disk", func(h *host) { h.loseDisk(func() { h.disk.fault = syscall.EROFS }) }},
 		{"hung disk", func(h *host) { h.loseDisk(func() { h.disk.hung = true }) }},
@@ -63,7 +67,7 @@ func faults() []fault {
 		{"connection reset", func(h *host) { h.network.Reset(h.ip) }},
 		{"bad sector", (*host).loseSector},
 		{"corruption", (*host).corrupt},
-	}
+	}, func(f fault) bool { return !regexp.MustCompile(*only).MatchString(f.name) })
 }
 
 // Each fault strikes the primary and the mirror while a guest writes, and sometimes while it migrates.

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// diskTimeout is how long the local disk may take for one operation before the mirror is to take over.
-const diskTimeout = 30 * time.Second
+// DiskTimeout is how long the local disk may take for one operation before the mirror is to take over. A caller that
+// waits for [Files.Serve] or [Set.Close] to return before it opens a set should apply the same limit.
+const DiskTimeout = 30 * time.Second
 
 // ErrOutdated means that the local copy may lack flushed writes that the mirror has.
 var ErrOutdated = errors.New("volumemirror: the local copy is older than the mirror")
@@ -76,9 +77,9 @@ func (s *Set) fail(err error) {
 // onDisk runs an operation on the local copy, and closes the set if that copy has failed. Otherwise the next change
 // would record the mirror, which is the only good copy, as stale.
 func (s *Set) onDisk(f func() error) error {
-	watchdog := time.AfterFunc(diskTimeout, func() {
+	watchdog := time.AfterFunc(DiskTimeout, func() {
 		if s.trusted.Load() {
-			s.fail(fmt.Errorf("volumemirror: the disk has not responded for %v", diskTimeout))
+			s.fail(fmt.Errorf("volumemirror: the disk has not responded for %v", DiskTimeout))
 		}
 	})
 	err := f()

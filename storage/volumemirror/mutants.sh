@@ -26,5 +26,5 @@ mutant 'flushes are not compared' connect.go 's/(older || theirs.hasMoreThan/(ol
 mutant 'a rolled-back mirror is trusted' connect.go 's/full := !related .*/full := !related/'
 mutant 'every difference is overwritten' connect.go 's/full := !related/full := true/'
 mutant 'a dead disk stays the primary' local_copy.go 's/s.trusted.Load() && isDiskFault(err)/false/'
-mutant 'a hung disk stays the primary' local_copy.go 's/AfterFunc(diskTimeout/AfterFunc(time.Hour/'
+mutant 'a hung disk stays the primary' local_copy.go 's/AfterFunc(DiskTimeout/AfterFunc(time.Hour/'
 exit $missed

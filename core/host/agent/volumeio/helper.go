@@ -57,6 +57,7 @@ type role struct {
 	handle  uint64
 	epoch   uint32 // of a receiver
 	stop    context.CancelFunc
+	stuck   atomic.Bool   // it was told to stop long ago
 	stopped chan struct{} // closed when the role no longer changes the files, which never happens on a hung disk
 }
 
@@ -163,10 +164,14 @@ func (h *helper) handleOpen(ctx context.Context, set *volumemirror.Set, m, resul
 }
 
 func (r *role) state() State {
-	if r.set == nil {
-		return State{Status: volumemirror.Status{Epoch: r.epoch, Connected: true}, Account: r.account}
+	s := State{Status: volumemirror.Status{Epoch: r.epoch, Connected: true}, Account: r.account}
+	if r.set != nil {
+		s.Status, s.Handle, s.Failure = r.set.Status(), r.handle, encodeError(r.set.Failure())
 	}
-	return State{r.set.Status(), r.account, r.handle, encodeError(r.set.Failure())}
+	if r.stuck.Load() && s.Failure == nil { // for example, the disk has hung just as the volume moved here
+		s.Failure = &Error{Text: "volumeio: the disk does not respond"}
+	}
+	return s
 }
 
 func (r *role) endLink(below uint32) {
@@ -207,6 +212,7 @@ func (h *helper) changeRole(ctx context.Context, m, result *message) error {
 		return nil
 	case old != nil:
 		old.stop()
+		time.AfterFunc(volumemirror.DiskTimeout, func() { old.stuck.Store(true) })
 		select {
 		case <-old.stopped:
 		case <-ctx.Done():
