@@ -43,6 +43,8 @@ func (h *slowHost) VolumeWithWork(_ context.Context, _, id string) (found *recor
 	return found, nil
 }
 
+func (*slowHost) VolumesWithWork(context.Context, string) ([]string, error) { return nil, nil }
+
 func (h *slowHost) VolumeAccount(_ context.Context, _, id string) (string, error) { return id[:1], nil }
 
 func (h *slowHost) VolumeDeleted(_ context.Context, _, id string) error {
