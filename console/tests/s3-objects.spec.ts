@@ -308,3 +308,20 @@ test('an object above 5 GiB is copied in parts', { tag: '@long' }, async ({ ui, 
     expect(Buffer.from((await Body?.transformToByteArray()) ?? []), `at ${start}`).toEqual(period);
   }
 });
+
+test('a bucket is restored to a point in time after a preview', async ({ ui, page, server }) => {
+  const bucket = await TestBucket.create(server, 'attacked', true);
+  await bucket.put('letter', 'good');
+  const before = new Date().toISOString();
+  await ui.open(bucket.url({ versions: 'true' }));
+  await bucket.putMany(['letter', 'note']);
+  for (const preview of [true, false]) {
+    await ui.act('Restore to time');
+    await ui.fill('Point in time', before);
+    await page.getByRole('checkbox', { name: 'Preview only' }).setChecked(preview);
+    await ui.submit('Restore to time');
+    await expect(ui.dialog).toContainText('hide "note"');
+    await ui.act('Done', ui.dialog);
+    expect(await bucket.text('letter')).toBe(preview ? 'letter' : 'good');
+  }
+});

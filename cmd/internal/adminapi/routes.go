@@ -55,6 +55,7 @@ func Routes() []Route {
 		route("GetOwnInventoryStatus", "GET inventories?bucket", AnyAccount, h.inventoryStatus),
 		route("GetOwnReplicationBacklogs", "GET replication/own/backlogs?bucket", AnyAccount, h.backlogs),
 		route("SyncOwnReplicas", "POST replication/own/sync", AnyAccount, h.syncReplicas),
+		route("RestoreBucketToTime", "POST buckets/restore-to-time", AnyAccount, h.restoreToTime),
 		route("GetOwnRecoveryReview", "GET recovery/own", AnyAccount, h.reviewRecovery),
 		route("ReleaseOwnWork", "POST recovery/own/release", AnyAccount, h.releaseWork),
 		route(getOwnAccess, "GET access?checks&actions", AnyAccount, h.ownAccess),

@@ -12,6 +12,7 @@ import { deleteObjects } from './delete';
 import { bucketURL, objectURL } from './keys';
 import { type Entry, listObjects, listVersions } from './listing';
 import { Path } from './path';
+import { restoreToTime } from './restore-to-time';
 import { download, share } from './share';
 import { uploadFiles } from './upload/dialog';
 import { DropTarget } from './upload/files';
@@ -68,7 +69,7 @@ export function Objects({ bucket: Bucket }: { bucket: string }) {
   };
   const actions = (entries: Entry[]) => [
     download(onlyObjects(entries)),
-    ...(versions ? [undelete(entries)] : [share(entries.length === 1 ? onlyObjects(entries)[0] : undefined)]),
+    ...(versions ? [undelete(entries), restoreToTime(Bucket, prefix)] : [share(entries.length === 1 ? onlyObjects(entries)[0] : undefined)]),
     copyObjects(entries, prefix),
     deleteObjects(entries, !!versions),
     createDirectory(Bucket, prefix),

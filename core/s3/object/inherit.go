@@ -32,11 +32,16 @@ func (az *authorizer) allowValues(
 // mayKeep authorizes the attributes that a rename carries over from source, such as tags, ACL and encryption. The
 // principal must be allowed to set them on the destination key.
 func (tx *keyTx) mayKeep(who *iam.Principal, source string, r *record) error {
-	az, ctx, b := tx.writer.access, tx.ctx, tx.b
 	// The source may have changed since the first check.
-	if err := az.allow(ctx, who, actGetObject, b, source); err != nil {
+	if err := tx.writer.access.allow(tx.ctx, who, actGetObject, tx.b, source); err != nil {
 		return err
 	}
+	return tx.writer.mayCarryOver(tx.ctx, who, tx.b, source, tx.key, r)
+}
+
+// mayCarryOver authorizes writing r, a version of source, to key with all of its attributes.
+func (wr *writer) mayCarryOver(ctx context.Context, who *iam.Principal, b *bucket, source, key string, r *record) error {
+	az := wr.access
 	conditions := storageConditions(r)
 	var further []string
 	if len(r.Detail.Tags) > 0 {
@@ -63,16 +68,16 @@ func (tx *keyTx) mayKeep(who *iam.Principal, source string, r *record) error {
 			further = append(further, actPutObjectACL)
 		}
 	}
-	err := az.allowValues(ctx, who, b, tx.key, conditions, further...)
+	err := az.allowValues(ctx, who, b, key, conditions, further...)
 	if err != nil || r.AnnotationSet().Count == 0 {
 		return err
 	}
-	return tx.writer.index.eachAnnotation(ctx, b, source, r, "", func(name string, _ *annotation) error {
+	return wr.index.eachAnnotation(ctx, b, source, r, "", func(name string, _ *annotation) error {
 		q := accessRequest{action: actGetAnnotation, key: source, context: annotationContext(name)}
 		if err := az.allowed(ctx, who, b, q); err != nil {
 			return err
 		}
-		q.action, q.key, q.owner = actPutAnnotation, tx.key, b.ownerOfNew(who)
+		q.action, q.key, q.owner = actPutAnnotation, key, b.ownerOfNew(who)
 		return az.allowed(ctx, who, b, q)
 	})
 }

@@ -221,7 +221,7 @@ const ownPrefix = "aureole:"
 func isForOperators(action string) bool {
 	own := [...]string{
 		"GetAccountUsage", "GetDenial", "GetOwnAccess", "GetOwnInventoryStatus", "GetOwnReplicationBacklogs",
-		"GetOwnZoneStatus", "GetPrices", "ListOwnBuckets", "SyncOwnReplicas",
+		"GetOwnZoneStatus", "GetPrices", "ListOwnBuckets", "RestoreBucketToTime", "SyncOwnReplicas",
 	}
 	return matchesAction(ownPrefix+"*", action) &&
 		!slices.ContainsFunc(own[:], func(name string) bool { return matchesAction(ownPrefix+name, action) })
