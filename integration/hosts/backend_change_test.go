@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -179,10 +180,24 @@ func TestBackendChangeOfSparseEncryptedVolumes(t *testing.T) {
 	changeAll(t, onCeph, v)
 	changeAll(t, onLocal, v)
 	v.attach(t, g, "/dev/sdf")
-	g.changeInUse(t, onCeph, v)
+	// This copy writes every block, so it lasts long enough for a snapshot to interrupt it.
+	c := g.countDurably(t, v)
+	v.changeType(t, onCeph)
+	g.region.hosts[0].awaitLibvirt(t, g, `grep -q '<mirror' $f`)
+	v.snapshot(t)
+	v.awaitBackend(t, onCeph)
+	c.verify(t, g, v)
 	if got := sumOfIsland(v); got != want {
 		t.Errorf("the data between holes reads as %s, not %s", got, want)
 	}
+
+	dir := filepath.Dir(other.files(g.region.hosts[0])[0])
+	g.region.hosts[0].run(t, "chattr", "+i", dir) // no target can be created
+	defer g.region.hosts[0].run(t, "chattr", "-i", dir)
+	v.changeType(t, onLocal)
+	awaitText(t, "failed The volume could not be copied", v.modification)
+	awaitText(t, "ceph", v.status)
+	v.verify(t, g)
 }
 
 // awaitLibvirt returns within milliseconds after libvirt's status file of a guest meets a condition on $f.
