@@ -139,7 +139,7 @@ type Driver interface {
 	// the layer is frozen. progress is called periodically with the percentage. If ctx is done first, the copying
 	// continues until another call changes the disk.
 	PullDisk(ctx context.Context, name, serial string, rate int, progress func(percent int)) error
-	// CopyDisk begins to copy a disk of a VM that is on, including later writes, to an existing empty disk with the same
+	// CopyDisk begins to copy a disk of a VM that is on, including later writes, to an empty disk with the same
 	// serial and size. It returns when little is left. The copying continues until PivotDisk or EndCopy, also after an
 	// error. progress is called periodically with the percentage.
 	CopyDisk(ctx context.Context, name string, to *Disk, progress func(percent int)) error

@@ -55,7 +55,7 @@ func (c *Client) Create(ctx context.Context, image, parent string, size int64, u
 	if !use.Shared {
 		features += ",exclusive-lock"
 	}
-	// With fast-diff, QEMU asks which blocks have data. For an encrypted image, Ceph 16 answers with offsets that include
+	// With fast-diff, QEMU asks which blocks have data. For an encrypted image, Ceph 16 returns offsets that include
 	// the header, so a block copy would drop data (findings/ceph-encrypted-block-status.sh).
 	if !use.Shared && !use.Encrypted {
 		features += ",object-map,fast-diff"

@@ -100,7 +100,8 @@ func (d *Driver) startCopy(ctx context.Context, name string, to *hypervisor.Disk
 	err = d.onDisk(ctx, "copy disk of", name, to.Serial, func(
 		l *lv.Libvirt, dom lv.Domain, _ views, target string,
 	) (err error) {
-		if err := errors.Join(abortJob(l, dom, target), defineKey(l, to), d.extendProfile(l, dom, true, to)); err != nil {
+		err = errors.Join(abortJob(l, dom, target), defineKey(l, to), d.extendProfile(l, dom, true, to))
+		if err != nil {
 			return err
 		}
 		if _, size, _, err = l.DomainGetBlockInfo(dom, target, 0); err != nil {
@@ -114,8 +115,8 @@ func (d *Driver) startCopy(ctx context.Context, name string, to *hypervisor.Disk
 	return size, nil
 }
 
-// keepSparse keeps a copy out of Ceph from allocating blocks of zeros. QEMU takes all of a clone or of an encrypted image
-// for data, and libvirt 9 cannot turn on the detection of zeros for the target.
+// keepSparse keeps a copy out of Ceph from allocating blocks of zeros. QEMU takes all of a clone or of an encrypted
+// image for data, and libvirt 9 cannot turn on the detection of zeros for the target.
 func (d *Driver) keepSparse(ctx context.Context, name, serial string) error {
 	node := ""
 	err := d.pollDisk(ctx, "copy disk of", name, serial, 0, func(
@@ -147,7 +148,8 @@ func (d *Driver) PivotDisk(ctx context.Context, name, serial string) error {
 			return false, nil
 		}
 		target = pathOf(disk.Mirror.Source)
-		return false, l.DomainBlockJobAbort(dom, disk.Target.Dev, lv.DomainBlockJobAbortPivot|lv.DomainBlockJobAbortAsync)
+		return false, l.DomainBlockJobAbort(dom, disk.Target.Dev,
+			lv.DomainBlockJobAbortPivot|lv.DomainBlockJobAbortAsync)
 	})
 }
 

@@ -10,8 +10,9 @@ import (
 )
 
 var (
-	goTestLine = regexp.MustCompile(`(?m)^\t\$\(GO\) test .*$`)
-	runFlag    = regexp.MustCompile(`-run '?([^' ]+)`)
+	goTestLine  = regexp.MustCompile(`(?m)^\t\$\(GO\) test .*$`)
+	suiteRecipe = regexp.MustCompile(`(?m)^long/[\w-]+:.*\n(\t.*\n)*`)
+	runFlag     = regexp.MustCompile(`-run '?([^' ]+)`)
 )
 
 // Targets finds tests that no target of the Makefile runs.
@@ -45,7 +46,9 @@ func runs(t tier.Tier, makefile string, test tier.Test) bool {
 	if t.Steps != nil {
 		return strings.Contains(makefile, "$(RUNTESTS) "+t.Target+" ")
 	}
-	return slices.ContainsFunc(goTestLine.FindAllString(recipe(makefile, t.Target), -1), func(line string) bool {
+	// Several suites may share a tag; Suites checks that the release gate runs each.
+	recipes := recipe(makefile, t.Target) + strings.Join(suiteRecipe.FindAllString(makefile, -1), "")
+	return slices.ContainsFunc(goTestLine.FindAllString(recipes, -1), func(line string) bool {
 		if m := runFlag.FindStringSubmatch(line); m != nil {
 			if ok, _ := regexp.MatchString(strings.ReplaceAll(m[1], "$$", "$"), test.Name); !ok {
 				return false

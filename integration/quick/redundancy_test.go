@@ -69,7 +69,8 @@ func TestVolumesAreRedundantOnceAMirrorCanTakeOver(t *testing.T) {
 		change("ModifyVolume", "VolumeId=%s&VolumeType=gp3", "single-copy")
 		change("CreateTags", "ResourceId.1=%s&Tag.1.Key=aureole:mirror&Tag.1.Value=true", "mirrored")
 		const unmirror = "ResourceId.1=%s&Tag.1.Key=aureole:mirror&Tag.1.Value=false"
-		c.createUser(allow("ec2:CreateTags", "")).wantError(api("ec2:CreateTags", unmirror, early), "UnauthorizedOperation")
+		tagger := c.createUser(allow("ec2:CreateTags", ""))
+		tagger.wantError(api("ec2:CreateTags", unmirror, early), "UnauthorizedOperation")
 		change("CreateTags", unmirror, "single-copy")
 
 		for _, n := range nodes[:2] {

@@ -21,8 +21,8 @@ func (s *Service) VolumeTypes(ctx context.Context) (records.VolumeTypes, error) 
 	return all, controlstore.Failed("compute.VolumeTypes", err)
 }
 
-// MapVolumeType chooses the backend for new volumes of a type, which may be records.OtherTypes. That name as the backend
-// removes the type's entry. No existing volume moves.
+// MapVolumeType chooses the backend for new volumes of a type, which may be records.OtherTypes. That name as the
+// backend removes the type's entry. No existing volume moves.
 func (s *Service) MapVolumeType(ctx context.Context, volumeType, backend string) error {
 	if _, ok := typeOfVolume(volumeType); !ok && volumeType != records.OtherTypes {
 		return errs.New(errs.Invalid, "", "%q is not a volume type; use gp2, gp3, io1, io2, st1, sc1, standard or %s",

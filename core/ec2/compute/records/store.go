@@ -25,7 +25,7 @@ type Config struct {
 	NoHypervisor bool
 	// Unresponsive reports whether a host does not respond at the moment. It may be nil.
 	Unresponsive func(host string) bool
-	// Expendable reports whether the metadata store survives the loss of a host. A nil function means that it never does.
+	// Expendable reports whether the metadata store survives the loss of a host. It may be nil.
 	Expendable func(host string) bool
 	// Organization returns the id of an account's organization, or an empty string. It may be nil.
 	Organization func(account string) string

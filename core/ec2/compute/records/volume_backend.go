@@ -89,7 +89,7 @@ type ChangeStep int
 const (
 	ChangeBegin         ChangeStep = iota + 1 // an attempt begins
 	ChangeProgress                            // Percent has risen
-	ChangeSwitch                              // the attempt's copy durably has all data, and nothing writes to the source
+	ChangeSwitch                              // the copy durably has all data, and nothing writes to the source
 	ChangeSwitchInPlace                       // the volume keeps its files, which no VM has open
 	ChangeAbort                               // the attempt ends without a switch
 	ChangeCleaned                             // the spare files are gone

@@ -1,5 +1,5 @@
-// Package space shares the free space of a host's disk among accounts, and tells the scheduler how much is left. It also
-// reports a disk that is dead, read-only or hung.
+// Package space shares the free space of a host's disk among accounts, and tells the scheduler how much is left. It
+// also reports a disk that is dead, read-only or hung.
 //
 // Volumes are thin-provisioned, so the volumes of a host may be larger than its disk. When the disk falls below
 // diskspace.Shared, the [Monitor] suspends ("holds") each volume that keeps growing, if its account uses at least an

@@ -254,7 +254,7 @@ func (c *Controller) pivot(ctx context.Context, v *records.Volume) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*switchTimeout)
 	defer cancel()
 	hv := c.cfg.Hypervisor
-	// Do not pause the guest for a commit that cannot succeed, and do not resume one that was paused for another reason.
+	// Do not pause the guest for a commit that cannot succeed, nor resume one that was paused for another reason.
 	_, unread := c.reporter.localVolume(ctx, v.Account, v.ID)
 	if m, err := hv.Get(ctx, v.Instance); unread != nil || err != nil || m.State != hypervisor.StateRunning {
 		return cmp.Or(c.settle(ctx, v.ID), ErrBusy)
