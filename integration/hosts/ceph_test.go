@@ -66,11 +66,13 @@ func TestCephVolumes(t *testing.T) {
 	encrypted.stopNow(t)
 
 	t.Log("two guests share a Multi-Attach volume")
-	both := g.newVolume(t, ec2.CreateVolumeInput{VolumeType: "io2", Iops: new(int32(500)), MultiAttachEnabled: new(true)})
+	both := g.newVolume(t, ec2.CreateVolumeInput{
+		VolumeType: "io2", Size: new(int32(4)), Iops: new(int32(500)), MultiAttachEnabled: new(true),
+	})
 	both.attach(t, g, "/dev/sdh")
 	both.attach(t, second, "/dev/sdh")
 	both.write(t, second, 1)
-	both.grow(t, 2)
+	both.grow(t, 5)
 	both.verify(t, g)
 	testutil.MustGet(r.ec2.TerminateInstances(ctx,
 		&ec2.TerminateInstancesInput{InstanceIds: []string{second.id}, SkipOsShutdown: new(true)}))(t)

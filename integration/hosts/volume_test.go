@@ -30,7 +30,7 @@ type volume struct {
 func (g *guest) newVolume(t testing.TB, in ec2.CreateVolumeInput) *volume {
 	t.Helper()
 	in.AvailabilityZone = &g.zone
-	if in.SnapshotId == nil {
+	if in.SnapshotId == nil && in.Size == nil {
 		in.Size = aws.Int32(1)
 	}
 	out := testutil.MustGet(g.region.ec2.CreateVolume(t.Context(), &in))(t)

@@ -101,6 +101,9 @@ func (s *Service) AddFreeze(
 	if err == nil {
 		err = s.keys.MayUse(ctx, who, &d.Key)
 	}
+	if err == nil && d.Pool != "" {
+		err = checkPool(tx, d)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -144,6 +147,16 @@ func (s *Service) AddFreeze(
 	tx.PutVolume(d, rev)
 	p.SizeGiB, p.Key = d.SizeGiB, d.Key
 	return tx.AddSnapshot(p, ManagedTags(ctx, tagged))
+}
+
+// checkPool fails if Ceph cannot take a snapshot now. The attempt would also stall the guest.
+func checkPool(tx *records.Tx, d *records.Volume) error {
+	pool, err := records.CephPools.Get(tx.View, "", d.Pool)
+	if pool == nil || pool.CheckCapacity() == nil {
+		return err
+	}
+	return errs.New(errs.Unavailable, records.Unavailable, "The Ceph pool of the volume '%s' is %s. Try again later.",
+		d.ID, pool.Health.State)
 }
 
 // CommitAndFreeze commits a change that makes snapshots of volumes, and waits until the host has frozen the volumes

@@ -19,9 +19,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
-	"github.com/aureole-cloud/aureole/core/ec2/compute/snapshot"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -199,10 +199,13 @@ func (r *rbdTrial) begin(operation string) (check func()) {
 	switch operation {
 	case "snapshot":
 		flushed := r.writer.flushed.Load()
-		made, _, err := r.Snapshots.CreateSnapshots(ctx, r.who, &snapshot.CreateInput{Volume: r.id})
-		testutil.Must(r, err)
+		made := &records.Snapshot{ID: ids.New(ids.Snapshot), Volume: r.id}
+		add := func(tx *records.Tx) (awaited []*records.Snapshot, _ error) {
+			return nil, r.Snapshots.AddFreeze(ctx, tx, r.who, made, records.Freeze{Group: []string{r.id}}, nil)
+		}
+		testutil.Must(r, r.Snapshots.CommitAndFreeze(ctx, "test", account, add))
 		return func() {
-			content := testutil.MustGet(r.Snapshots.OpenContent(ctx, made[0].Content()))(r)
+			content := testutil.MustGet(r.Snapshots.OpenContent(ctx, made.Content()))(r)
 			read := func(p []byte, at int64) (int, error) { return len(p), content.Read(ctx, p, at) }
 			if last := lastWrite(r, read); last < flushed {
 				r.Fatalf("write %d was flushed before the snapshot, which ends with write %d", flushed, last)

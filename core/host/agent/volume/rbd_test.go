@@ -39,7 +39,7 @@ func TestRBDKeyOpensOneImageForOneHost(t *testing.T) {
 		"reading its data":       errorOf(c.ReadObject(ctx, victim.DataPrefix+".0000000000000000")),
 		"writing its header":     c.WriteObject(ctx, "rbd_header."+victim.ID, "x"),
 		"reading the directory":  errorOf(c.ReadObject(ctx, "rbd_directory")),
-		"creating an image":      c.Create(ctx, "new", "", 1<<20, false),
+		"creating an image":      c.Create(ctx, "new", "", 1<<20, ceph.Use{}),
 		"blocklisting a client":  c.Blocklist(ctx, []string{"192.0.2.1:0/1"}),
 		"removing another's key": c.RemoveUser(ctx, other.RBD.User),
 	} {
@@ -128,6 +128,7 @@ func TestRBDIsLeftAloneByAnUnconfirmedCopy(t *testing.T) {
 	}
 	testutil.MustGet(incarnation.Confirm(ctx, s.kv))(t)
 	user := testutil.MustGet(s.disk(used))(t).RBD.User
+	time.AfterFunc(5*time.Second, original.kill) // a blocklisted client may also wait forever
 	if _, err := original.WriteAt(pageOf(3), 0); err == nil {
 		t.Error("the original still writes after the confirmed copy has opened the volume")
 	}
