@@ -43,7 +43,8 @@ func (c *Client) Capabilities(ctx context.Context, image string, info Image) (st
 	valid := true
 	allow := func(access, pool, prefix string) {
 		valid = valid && ValidName(pool) && ValidName(prefix)
-		if grant := fmt.Sprintf("allow %s pool=%s object_prefix %s", access, pool, prefix); !slices.Contains(caps, grant) {
+		grant := fmt.Sprintf("allow %s pool=%s object_prefix %s", access, pool, prefix)
+		if !slices.Contains(caps, grant) {
 			caps = append(caps, grant)
 		}
 	}

@@ -65,7 +65,7 @@ func (c *Client) run(ctx context.Context, r command) error {
 	stderr := &tail{limit: 4096}
 	cmd.Dir, cmd.SysProcAttr, cmd.WaitDelay = "/", confine.Unconfined(c.AsNobody), 5*time.Second
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = r.stdin, r.stdout, stderr
-	runtime.LockOSThread() // the kernel kills the program when the thread that started it ends
+	runtime.LockOSThread() // the kernel kills the command when the thread that started it ends
 	defer runtime.UnlockOSThread()
 	err := cmd.Run()
 	// rbd and ceph exit with an errno, but rados always with 1.
@@ -78,7 +78,7 @@ func (c *Client) run(ctx context.Context, r command) error {
 		return ctx.Err()
 	case errors.Is(err, exec.ErrNotFound):
 		return fmt.Errorf("%w; install the package ceph-common on this node", err)
-	// With a wrong key, the program tries again until its connection times out.
+	// With a wrong key, the command tries again until its connection times out.
 	case bytes.Contains(stderr.data, []byte("handle_auth_bad_method")):
 		err = ErrDenied
 	case limited.Err() != nil, code == syscall.ETIMEDOUT, says("timed out"):

@@ -11,8 +11,8 @@ import (
 
 // libvirt 9 cannot add an image with librbd's encryption to a running VM: it opens the image before it passes the key
 // (findings/libvirt-hotplug-librbd-encryption.sh). So the image is added with QEMU's LUKS driver, which has the same
-// format, but reads noise from blocks that were never written. Before the guest can see such a block, useLibrbd replaces
-// the block nodes under the names that libvirt knows.
+// format, but reads noise from blocks that were never written. Before the guest can see such a block, useLibrbd
+// replaces the block nodes under the names that libvirt knows.
 
 // forHotplug changes a source so that libvirt can add it to a running VM.
 func forHotplug(source *lx.DomainDiskSource) *lx.DomainDiskSource {
@@ -42,8 +42,8 @@ func (d *Driver) needsLibrbd(ctx context.Context, name, serial string) (*lx.Doma
 	return disk.Source.Network, top.Name, nil
 }
 
-// useLibrbd has librbd decrypt a disk of a paused VM, whose emulator thereby becomes a new client of Ceph. The disk works
-// after each step, and a second call completes an interrupted one.
+// useLibrbd has librbd decrypt a disk of a paused VM, whose emulator thereby becomes a new client of Ceph. The disk
+// works after each step, and a second call completes an interrupted one.
 func (d *Driver) useLibrbd(ctx context.Context, name, serial string) error {
 	source, top, err := d.needsLibrbd(ctx, name, serial)
 	if source == nil {

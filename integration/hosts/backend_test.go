@@ -77,7 +77,8 @@ func (g *guest) wantOneInstant(t *testing.T, first, second *volume) {
 	for _, s := range out.Snapshots {
 		g.withRestored(t, s.SnapshotId, func(v *volume) {
 			var n int
-			testutil.MustGet(fmt.Sscan(v.sumAfter(t, g, `dd if=$d bs=4k skip=5000 count=1 status=none | tr -d '\0'`), &n))(t)
+			text := v.sumAfter(t, g, `dd if=$d bs=4k skip=5000 count=1 status=none | tr -d '\0'`)
+			testutil.MustGet(fmt.Sscan(text, &n))(t)
 			numbers[*s.VolumeId] = n
 		})
 	}
@@ -101,11 +102,13 @@ func newBackendRegion(t *testing.T, backend string) (r *region, c *cephtest.Clus
 	}
 	testutil.MustGet(r.stores[0].CLI("admin", "volume", "map", "default", backend))(t)
 	t.Cleanup(func() {
-		if r.clean(t); c == nil || t.Failed() {
+		r.clean(t)
+		if c == nil || t.Failed() {
 			return
 		}
 		eventually(t, "the volumes leave Ceph", func() error {
-			if left := c.Run(t, "rbd", "ls", cephtest.Pool) + c.Run(t, "ceph", "auth", "ls"); strings.Contains(left, "vol-") {
+			left := c.Run(t, "rbd", "ls", cephtest.Pool) + c.Run(t, "ceph", "auth", "ls")
+			if strings.Contains(left, "vol-") {
 				return fmt.Errorf("it has %s", left)
 			}
 			return nil

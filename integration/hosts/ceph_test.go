@@ -126,9 +126,11 @@ func TestCephVolumes(t *testing.T) {
 	_, err = r.ec2.CreateVolume(ctx, inCeph, noRetry)
 	wantRefusal(t, err, "is unreachable")
 	testutil.MustGet(r.ec2.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{g.id}}))(t)
-	awaitText(t, "The Ceph pool of a volume is unreachable", func(t testing.TB) string { return stateReason(g.describe(t)) })
+	awaitText(t, "The Ceph pool of a volume is unreachable",
+		func(t testing.TB) string { return stateReason(g.describe(t)) })
 	local.snapshot(t)
-	testutil.MustGet(r.ec2.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: []string{encrypted.id}}))(t)
+	testutil.MustGet(r.ec2.TerminateInstances(ctx,
+		&ec2.TerminateInstancesInput{InstanceIds: []string{encrypted.id}}))(t)
 	encrypted.await(t, "terminated")
 	c.Run(t, "on", "mon.a")
 	adopted.compare(t, g, 1)

@@ -91,7 +91,7 @@ func (t *task) fenceIfDue(ctx context.Context) error {
 func (t *task) fence(ctx context.Context) error {
 	t.Fencing = true
 	for host, u := range t.Users {
-		t.Condemned = union(t.Condemned, u.Clients)
+		t.ToBlocklist = union(t.ToBlocklist, u.Clients)
 		t.retire(host)
 	}
 	if err := t.removeRetired(ctx); err != nil {
@@ -101,11 +101,11 @@ func (t *task) fence(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.Condemned = union(t.Condemned, clients)
+	t.ToBlocklist = union(t.ToBlocklist, clients)
 	if err := t.save(ctx); err != nil {
 		return err
 	}
-	if err := t.pool.client.Blocklist(ctx, t.Condemned); err != nil {
+	if err := t.pool.client.Blocklist(ctx, t.ToBlocklist); err != nil {
 		return err
 	}
 	for _, l := range locks {
@@ -113,10 +113,10 @@ func (t *task) fence(ctx context.Context) error {
 			return err
 		}
 	}
-	if len(t.Condemned) > 0 {
-		t.service.cfg.Logger.Info("blocklisted the clients of an RBD image", "image", t.Image, "clients", t.Condemned)
+	if len(t.ToBlocklist) > 0 {
+		t.service.cfg.Logger.Info("blocklisted the clients of an RBD image", "image", t.Image, "clients", t.ToBlocklist)
 	}
-	t.Fencing, t.Condemned = false, nil
+	t.Fencing, t.ToBlocklist = false, nil
 	return t.save(ctx)
 }
 

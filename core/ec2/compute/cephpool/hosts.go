@@ -27,7 +27,7 @@ const (
 	Open Op = "open"
 	// OpenIdle is Open for an image that no client of the host has open for writing.
 	OpenIdle Op = "open idle"
-	// Reclaim is like OpenIdle, but first fences all clients, such as an emulator that was killed while it had the lock.
+	// Reclaim is like OpenIdle, but first fences all clients, such as a killed emulator that still has the lock.
 	Reclaim Op = "reclaim"
 	// Register records the image's clients, so that they can be fenced later.
 	Register Op = "register"

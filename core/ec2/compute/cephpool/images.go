@@ -89,11 +89,11 @@ type image struct {
 	Filled bool `json:"filled,omitempty"`
 
 	// See fence.go.
-	Users     map[string]*user `json:"users,omitempty"`   // by host
-	Retired   []string         `json:"retired,omitempty"` // users that are to be removed
-	Takeovers uint32           `json:"takeovers,omitempty"`
-	Fencing   bool             `json:"fencing,omitempty"`
-	Condemned []string         `json:"condemned,omitempty"` // clients that are to be blocklisted
+	Users       map[string]*user `json:"users,omitempty"`   // by host
+	Retired     []string         `json:"retired,omitempty"` // users that are to be removed
+	Takeovers   uint32           `json:"takeovers,omitempty"`
+	Fencing     bool             `json:"fencing,omitempty"`
+	ToBlocklist []string         `json:"toBlocklist,omitempty"` // addresses of clients
 }
 
 // task is work on an image. It fails at its next save if other work has changed the record.

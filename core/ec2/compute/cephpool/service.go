@@ -96,7 +96,8 @@ func (s *Service) AccountHooks() closure.Hooks {
 			for _, err := range images.List(tx.View, account, table.Range{}) {
 				return err
 			}
-			left, err := expireBases(tx, func(b *base) bool { return b.Account == account || b.From.Account == account })
+			its := func(b *base) bool { return b.Account == account || b.From.Account == account }
+			left, err := expireBases(tx, its)
 			done = left == 0
 			return err
 		})

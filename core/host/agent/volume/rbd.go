@@ -33,7 +33,9 @@ type rbdBackend struct {
 }
 
 func newRBDBackend(cfg *StoreConfig) *rbdBackend {
-	return &rbdBackend{cfg: cfg, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger}, restores: diskfile.NewTransfers()}
+	return &rbdBackend{
+		cfg: cfg, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger}, restores: diskfile.NewTransfers(),
+	}
 }
 
 type rbdClient struct {
@@ -112,7 +114,8 @@ func (b *rbdBackend) acquire(ctx context.Context, v *records.Volume) (g cephpool
 	locks, err := clientFor(g.RBD).Locks(ctx, g.RBD.Image)
 	// The lock of an idle image belongs to a writer that did not exit cleanly. After a restore of the metadata store,
 	// the user may be gone.
-	if op == cephpool.OpenIdle && (len(locks) > 0 || errors.Is(err, ceph.ErrDenied) || errors.Is(err, ceph.ErrNotFound)) {
+	if op == cephpool.OpenIdle &&
+		(len(locks) > 0 || errors.Is(err, ceph.ErrDenied) || errors.Is(err, ceph.ErrNotFound)) {
 		return b.ask(ctx, v, cephpool.Reclaim)
 	}
 	return g, err
@@ -172,7 +175,9 @@ func (b *rbdBackend) initialize(ctx context.Context, s *stack) error {
 	})
 }
 
-func (b *rbdBackend) write(ctx context.Context, v *records.Volume, d *hypervisor.Disk, f func(io.WriterAt) error) error {
+func (b *rbdBackend) write(
+	ctx context.Context, v *records.Volume, d *hypervisor.Disk, f func(io.WriterAt) error,
+) error {
 	dev, err := image.Open(ctx, d)
 	if err != nil {
 		return err

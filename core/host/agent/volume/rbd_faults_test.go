@@ -169,7 +169,7 @@ func (r *rbdTrial) inject(fault string) {
 		testutil.Must(r, syscall.Kill(r.writer.pid, syscall.SIGSTOP))
 		r.takeOver(r.id)
 		r.replaceWriter(true)
-	case "long freeze before the first write": // Ceph has neither a watch nor a lock of the client
+	case "long freeze while idle": // Ceph has neither a watch nor a lock of the client
 		r.endWork()
 		r.writer.pause()
 		testutil.Must(r, r.writer.Close())
@@ -260,12 +260,12 @@ func TestRBDFaults(t *testing.T) {
 	r.id, _ = r.create()
 	r.open()
 	r.writer.start()
-	faults := []string{"crash", "killed emulator", "partition", "freeze", "long freeze before the first write", "dead OSD"}
+	faults := []string{"crash", "killed emulator", "partition", "freeze", "long freeze while idle", "dead OSD"}
 	operations := []string{"nothing", "snapshot", "resize", "hand-over"}
 	var deck testutil.Deck
 	for n := range *rbdFaults {
-		card := deck.Draw(r.random, len(faults)*len(operations))
-		fault, operation := faults[card%len(faults)], operations[card/len(faults)]
+		kind := deck.Draw(r.random, len(faults)*len(operations))
+		fault, operation := faults[kind%len(faults)], operations[kind/len(faults)]
 		t.Logf("%d: %s during %s, after write %d", n+1, fault, operation, r.writer.flushed.Load())
 		check := r.begin(operation)
 		ctx, cancel := context.WithCancel(t.Context())

@@ -73,7 +73,8 @@ func newSite(t testing.TB, osds int) *site {
 	}))(t)
 	t.Cleanup(s.Close)
 	for _, id := range []string{"a", "b", "c"} {
-		testutil.MustGet(s.Hosting.SetHost(ctx, records.Host{ID: id, Zones: []string{siteZone}, State: records.HostUp}))(t)
+		testutil.MustGet(s.Hosting.SetHost(ctx,
+			records.Host{ID: id, Zones: []string{siteZone}, State: records.HostUp}))(t)
 		h := &rbdHost{Driver: memory.NewHost().Driver(id), id: id}
 		services := Services{Hosting: attached{s.Hosting}, Snapshots: s.Snapshots, Chunks: s.Chunks, Pools: s.Ceph}
 		h.store = testutil.MustGet(OpenStore(ctx, ctx, StoreConfig{
@@ -89,7 +90,8 @@ func newSite(t testing.TB, osds int) *site {
 
 func (s *site) registration() cephpool.Registration {
 	return cephpool.Registration{
-		Name: "ceph", Pool: cephtest.Pool, Monitors: []string{s.cluster.Monitor}, User: cephtest.User, Key: s.cluster.Key,
+		Name: "ceph", Pool: cephtest.Pool, Monitors: []string{s.cluster.Monitor}, User: cephtest.User,
+		Key: s.cluster.Key,
 	}
 }
 

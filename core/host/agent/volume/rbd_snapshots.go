@@ -83,7 +83,7 @@ func (b *rbdBackend) storeSnapshot(ctx context.Context, s *stack, f records.Free
 		return err
 	}
 	if !slices.Contains(names, d.RBD.Snapshot) {
-		return b.cfg.Compute.Snapshots.FailSnapshot(ctx, f.Snapshot, "The RBD snapshot was removed before it was stored")
+		return b.cfg.Compute.Snapshots.FailSnapshot(ctx, f.Snapshot, "The RBD snapshot was removed too early")
 	}
 	parent := s.LastSnapshot.Snapshot
 	if !slices.Contains(names, rbdSnapshotPrefix+parent) {

@@ -102,7 +102,7 @@ func TestRBDImagesOfOthersAreNeverRemoved(t *testing.T) {
 func TestRBDIsLeftAloneByAnUnconfirmedCopy(t *testing.T) {
 	s, ctx := newSite(t, 1), t.Context()
 	used, d := s.create()
-	deleted, doomed := s.create()
+	deleted, unwanted := s.create()
 	original := openWriter(t, d)
 	testutil.MustGet(original.WriteAt(pageOf(1), 0))(t)
 	state := func() string {
@@ -137,12 +137,12 @@ func TestRBDIsLeftAloneByAnUnconfirmedCopy(t *testing.T) {
 	testutil.Must(t, openWriter(t, testutil.MustGet(s.disk(used))(t)).Close())
 	testutil.Eventually(t, "the deleted volume leaves Ceph", func() bool {
 		time.Sleep(time.Second)
-		return !strings.Contains(s.cluster.Run(t, "rbd", "ls", cephtest.Pool), doomed.RBD.Image)
+		return !strings.Contains(s.cluster.Run(t, "rbd", "ls", cephtest.Pool), unwanted.RBD.Image)
 	})
 }
 
 // BenchmarkRBD compares a volume with an image that has Ceph's defaults and a key for the whole pool: writes of 4 KiB
-// at queue depth 16, with a flush after every 64. Aureole is not in the data path, so only the image and the key differ.
+// at queue depth 16, with a flush after every 64. Aureole is not in the data path, so only image and key differ.
 func BenchmarkRBD(b *testing.B) {
 	s := newSite(b, 1)
 	_, d := s.create()
