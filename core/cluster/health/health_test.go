@@ -90,6 +90,13 @@ func TestVerdictSaysWhatCanBeDoneNow(t *testing.T) {
 		says      string
 	}{
 		{"three nodes", 3, func(*scene) {}, 1, false, "Any one node may fail."},
+		{"a mirror is stale", 3, func(s *scene) { s.Records.Volumes = &health.Volumes{Degraded: 2} }, 0, false,
+			"Do not stop any host yet: 2 mirrored"},
+		{"a mirror has two copies", 5, func(s *scene) { s.Records.Volumes = &health.Volumes{AnyMirrored: true} }, 1,
+			false, "Any one node may fail."},
+		{"an upgraded cluster has plain volumes", 3, func(s *scene) {
+			s.Records.Volumes = &health.Volumes{SingleCopy: 2, NoDefault: true}
+		}, 1, false, "run aureole admin volume map default auto"},
 		{"five nodes", 5, func(*scene) {}, 2, false, "Any 2 nodes may fail."},
 		{"two nodes", 2, func(*scene) {}, 0, false, "High availability requires three active nodes"},
 		{"one of three stopped", 3, func(s *scene) { s.stop(3) }, 0, false, "cluster remove --force n3"},
