@@ -71,7 +71,7 @@ func Suites() []Suite {
 		{"long/deaths", 15, 0.5, 4, Libvirt | Random, ""},
 		{"long/mirrors", 8, 1, 4, Libvirt, ""},
 		{"long/backend-changes", 12, 1, 4, Libvirt | Random, ""},
-		{"long/backends", 14, 1, 4, Libvirt, ""},
+		{"long/backends", 20, 1, 4, Libvirt, ""},
 		{"long/automation", 6, 1, 4, Libvirt, ""},
 		{"long/kills", 6, 0.5, 2, Libvirt | Random, ""},
 
@@ -91,7 +91,7 @@ func Suites() []Suite {
 
 		{"long/soak-full", 120, 0.1, 1, Random | SearchOnly, "long/soak FULL=1"},
 		{"long/soak", 76, 0.1, 1, 0, ""},
-		{"long/rbd", 15, 0.6, 3, Random, ""},
+		{"long/rbd", 22, 0.6, 3, Random, ""},
 		{"long/five-nodes", 11, 1.2, 6, Random, ""},
 		{"long/network-mutants", 11, 0.8, 2, 0, ""},
 		{"long/fuzz", 9, 2, 4, Random, ""},
