@@ -111,6 +111,9 @@ long/backends: setup/long setup/ceph ## the conformance suite for local, mirrore
 long/rbd: setup/ceph ## keys, fencing and 60 faults on a real Ceph, with a verifying writer and no guests
 	$(GO) test -tags system,long,mirrors -count=1 -timeout 3h -v -run TestRBD ./core/host/agent/volume -rbd.faults $(call size,60,300) $(ARGS)
 
+long/volume-faults: setup/long setup/ceph ## 34 faults of hosts, disks and OSDs under a guest that verifies its writes, on mirrors and on Ceph RBD
+	$(GO) test -tags system,long,mirrors -count=1 -timeout 3h -v -run TestVolumeFaults ./integration/hosts -hosts.disks -volumes.rounds $(call size,1,4) $(ARGS)
+
 long/terraform: setup/long ## version PROVIDER of Terraform's AWS provider against S3, IAM and EC2, with real guests too
 	sh integration/provider.sh $(PROVIDER)
 	$(GO) test -tags system,long,terraform -count=1 -timeout 1h -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/elbapi ./integration/jsonapi ./integration/messaging ./integration/cloudwatch

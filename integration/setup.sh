@@ -361,6 +361,8 @@ tiny_image() {
 }
 
 server_tier() {
+	ceph_tier
+	sh "$here/../hypervisor/setup.sh" # for the simulated host of TestRedundantVolumes
 	debian apt-utils binutils dosfstools e2fsprogs fdisk gnupg iproute2 mmdebstrap mtools openssh-client qemu-system-x86 qemu-utils
 	for suite in trixie bookworm; do
 		once "server/$suite/base.raw" "$(instance_packages | checksum - "$here/server/root.sh")" \

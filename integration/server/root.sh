@@ -3,7 +3,7 @@
 # initrd, and the key with which root signs in (key). It needs root and apt's mirror.
 #
 # PACKAGES are those that guests need. They are installed already, because the server has no way out of its network.
-# Docker, ufw and firewalld are installed too, with their units disabled.
+# So is the Ceph client. Docker, ufw and firewalld are installed too, with their units disabled.
 set -eu
 
 suite=$1 packages=$2 out=$3
@@ -18,7 +18,7 @@ mkdir -p "$out"
 mmdebstrap --quiet --mode=root --variant=important --skip=cleanup/apt/lists --dpkgopt=force-unsafe-io \
 	--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
 	--include=linux-image-amd64,zstd,systemd-sysv,dbus,apparmor,openssh-server,sudo,curl,acl,ca-certificates \
-	--include="$packages" --include="awscli,wireguard-tools,$docker,ufw,firewalld" \
+	--include="$packages" --include="awscli,ceph-common,qemu-block-extra,wireguard-tools,$docker,ufw,firewalld" \
 	"$suite" "$tree" "deb ${mirror:?run apt-get update} $suite main"
 rm "$tree/etc/dpkg/dpkg.cfg.d/99mmdebstrap"
 

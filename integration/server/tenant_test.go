@@ -31,11 +31,19 @@ type tenant struct {
 }
 
 func newTenant(t *testing.T, m *machine, image string) *tenant {
-	keys := strings.Fields(m.sh(t, `eval "$(aureole env)"; echo $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY`))
+	return newTenantAt(t, m, image, "127.0.0.1", m.sh(t, printKeys), &http.Transport{DialContext: m.dial})
+}
+
+const printKeys = `eval "$(aureole env)"; echo $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY`
+
+// newTenantAt returns a tenant that calls the node at an address, and has its guests on m.
+func newTenantAt(t *testing.T, m *machine, image, address, printedKeys string, transport *http.Transport) *tenant {
+	keys := strings.Fields(printedKeys)
+	transport.DisableKeepAlives = true
 	cfg := aws.Config{
-		Region: "us-east-1", BaseEndpoint: new("http://127.0.0.1:9000"), RetryMaxAttempts: 6,
+		Region: "us-east-1", BaseEndpoint: new("http://" + address + ":9000"), RetryMaxAttempts: 6,
 		Credentials: credentials.NewStaticCredentialsProvider(keys[0], keys[1], ""),
-		HTTPClient:  &http.Client{Transport: &http.Transport{DialContext: m.dial, DisableKeepAlives: true}},
+		HTTPClient:  &http.Client{Transport: transport},
 	}
 	c := &tenant{Client: ec2.NewFromConfig(cfg), s3: s3.NewFromConfig(cfg), server: m, image: image}
 	key := testutil.MustGet(c.CreateKeyPair(t.Context(),

@@ -77,7 +77,7 @@ func Suites() []Suite {
 
 		{"server/reboots", 29, 1.2, 5, Docs, "test-server SCENARIO=" + reboots},
 		{"server/upgrade", 24, 1.5, 9, Docs, "test-server SCENARIO=" + upgrade},
-		{"server/other", 33, 1.2, 5, Docs, "test-server SKIP=" + reboots + "|" + upgrade},
+		{"server/other", 44, 1.2, 5, Docs, "test-server SKIP=" + reboots + "|" + upgrade},
 		{"long/vitess", 31, 1, 8, 0, ""},
 		{"long/migration", 29, 1, 4, Docs, ""},
 		{"long/year", 27, 1, 18, Random, ""},
@@ -106,6 +106,7 @@ func Suites() []Suite {
 		{"long/truth-table", 4, 0.6, 2, Random, ""},
 		{"long/stacks", 2, 1.5, 2, Docs | Random, ""},
 
+		{"long/volume-faults", 25, 1, 6, Libvirt | Quiet | Random, ""},
 		{"long/warm", 11, 2, 10, Libvirt | Quiet, ""},
 		{"long/region", 5, 2, 12, Quiet, ""},
 		{"long/catch-up", 5, 2, 8, Quiet, ""},
