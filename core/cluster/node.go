@@ -397,7 +397,7 @@ func (n *Node) connect() (*membership.Node, error) {
 }
 
 // detectCopy records in the metadata store that the data directories are copies, if they are. Only then does it mark
-// them anew, which erases the evidence.
+// them again, which erases the evidence.
 func (n *Node) detectCopy(ctx context.Context) error {
 	if !n.computeOnly && n.cfg.Dir.Cloned() {
 		var nodes []string

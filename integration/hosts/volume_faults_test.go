@@ -260,7 +260,8 @@ func (v *volumeTrial) operations() []operation {
 
 func (v *volumeTrial) startSnapshot(t *testing.T) func() {
 	before, _ := v.progress(t)
-	made := testutil.MustGet(v.region.ec2.CreateSnapshot(t.Context(), &ec2.CreateSnapshotInput{VolumeId: &v.data.id}))(t)
+	made := testutil.MustGet(v.region.ec2.CreateSnapshot(t.Context(),
+		&ec2.CreateSnapshotInput{VolumeId: &v.data.id}))(t)
 	return func() {
 		eventually(t, "the snapshot completes or fails", func() error {
 			in := &ec2.DescribeSnapshotsInput{SnapshotIds: []string{*made.SnapshotId}}
@@ -277,7 +278,8 @@ func (v *volumeTrial) startSnapshot(t *testing.T) func() {
 
 func (v *volumeTrial) startResize(t *testing.T) func() {
 	v.gib++
-	testutil.MustGet(v.region.ec2.ModifyVolume(t.Context(), &ec2.ModifyVolumeInput{VolumeId: &v.data.id, Size: &v.gib}))(t)
+	testutil.MustGet(v.region.ec2.ModifyVolume(t.Context(),
+		&ec2.ModifyVolumeInput{VolumeId: &v.data.id, Size: &v.gib}))(t)
 	return func() {
 		awaitText(t, "completed", v.data.modification)
 		awaitText(t, fmt.Sprint(int64(v.gib)<<30), func(t testing.TB) string {
