@@ -116,11 +116,16 @@ func TestCephVolumes(t *testing.T) {
 
 	t.Log("a pool that is full or down refuses volumes, and holds up nothing else")
 	inCeph := &ec2.CreateVolumeInput{AvailabilityZone: &g.zone, Size: new(int32(1))}
-	c.Run(t, "ceph", "osd", "set-full-ratio", "0.0001")
+	fullAt := func(ratio string) { // an OSD is full only above the highest of these
+		for _, level := range []string{"nearfull", "backfillfull", "full"} {
+			c.Run(t, "ceph", "osd", "set-"+level+"-ratio", ratio)
+		}
+	}
+	fullAt("0.0001")
 	admin.awaitProblem(t, "the Ceph pool ceph is full")
 	_, err = r.ec2.CreateVolume(ctx, inCeph, noRetry)
 	wantRefusal(t, err, "is full")
-	c.Run(t, "ceph", "osd", "set-full-ratio", "0.95")
+	fullAt("0.95")
 	c.Run(t, "off", "mon.a")
 	admin.awaitProblem(t, "the Ceph pool ceph is unreachable")
 	_, err = r.ec2.CreateVolume(ctx, inCeph, noRetry)
