@@ -306,7 +306,8 @@ func (v *volumeTrial) settle(t *testing.T) {
 	v.awaitFlushes(t)
 	v.region.settle(t)
 	v.primary = v.region.hostOf(t, v.id)
-	if hosts := v.region.hosts; v.ceph != nil {
+	if v.ceph != nil {
+		hosts := v.region.hosts
 		v.second = hosts[(slices.Index(hosts, v.primary)+1+v.random.IntN(2))%3]
 		return
 	}

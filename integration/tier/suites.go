@@ -106,7 +106,7 @@ func Suites() []Suite {
 		{"long/truth-table", 4, 0.6, 2, Random, ""},
 		{"long/stacks", 2, 1.5, 2, Docs | Random, ""},
 
-		{"long/volume-faults", 25, 1, 6, Libvirt | Quiet | Random, ""},
+		{"long/volume-faults", 18, 1, 6, Libvirt | Quiet | Random, ""},
 		{"long/warm", 11, 2, 10, Libvirt | Quiet, ""},
 		{"long/region", 5, 2, 12, Quiet, ""},
 		{"long/catch-up", 5, 2, 8, Quiet, ""},
