@@ -71,8 +71,8 @@ const (
 // Refuse tells a client that the export it has asked for is not available.
 func Refuse(conn net.Conn) error { return reply(conn, optGo, repUnknown, nil) }
 
-// Transmit serves the export that a client has asked for, until the client ends the connection or ctx is done. It closes
-// the connection. It may run in another process than Negotiate.
+// Transmit serves the export that a client has asked for, until the client ends the connection or ctx is done. It
+// closes the connection. It may run in another process than Negotiate.
 func Transmit(ctx context.Context, conn net.Conn, export Export) error {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()

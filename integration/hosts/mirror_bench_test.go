@@ -17,7 +17,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 )
 
-var baseline = flag.String("hosts.baseline", "", "a server from before mirrors had a write cache, for BenchmarkMirrorWrites")
+var baseline = flag.String("hosts.baseline", "",
+	"a server from before mirrors had a write cache, for BenchmarkMirrorWrites")
 
 // BenchmarkMirrorWrites overwrites 4 KiB blocks of a mirrored volume through QEMU's block layer, in the cache mode that
 // the server gives a guest. The CPU time is that of QEMU and of all processes of the hosts. Figures are medians.
@@ -27,7 +28,7 @@ func BenchmarkMirrorWrites(b *testing.B) {
 		b.Setenv("AUREOLE_TEST_BINARY", *baseline)
 		subjects["baseline"] = newBenchVolume(b, "writethrough")
 	}
-	figures := map[string][]float64{}
+	metrics := map[string][]float64{}
 	for range 5 {
 		for _, load := range []struct{ depth, flushEvery, count int }{{16, 64, 16384}, {1, 1, 2048}} {
 			for name, v := range subjects {
@@ -37,12 +38,13 @@ func BenchmarkMirrorWrites(b *testing.B) {
 				}
 				wall, cpu := v.write(b, args)
 				name = fmt.Sprintf("flush-every-%d,%s", load.flushEvery, name)
-				figures["IOPS,"+name] = append(figures["IOPS,"+name], float64(load.count)/wall.Seconds())
-				figures["CPU-µs,"+name] = append(figures["CPU-µs,"+name], float64(cpu.Microseconds())/float64(load.count))
+				metrics["IOPS,"+name] = append(metrics["IOPS,"+name], float64(load.count)/wall.Seconds())
+				metrics["CPU-µs,"+name] = append(metrics["CPU-µs,"+name],
+					float64(cpu.Microseconds())/float64(load.count))
 			}
 		}
 	}
-	for unit, all := range figures {
+	for unit, all := range metrics {
 		slices.Sort(all)
 		b.ReportMetric(all[len(all)/2], unit)
 	}
@@ -73,7 +75,8 @@ func newBenchVolume(b *testing.B, cache string) *benchVolume {
 }
 
 func (v *benchVolume) write(b *testing.B, args string) (wall, cpu time.Duration) {
-	cmd := exec.Command("qemu-img", strings.Fields(fmt.Sprintf("bench -w --pattern 7 -f qcow2 -t %s %s %s", v.cache, args, v.url))...)
+	cmd := exec.Command("qemu-img",
+		strings.Fields(fmt.Sprintf("bench -w --pattern 7 -f qcow2 -t %s %s %s", v.cache, args, v.url))...)
 	before, began := v.region.cpuTime(), time.Now()
 	output(b, cmd)
 	wall, cpu = time.Since(began), v.region.cpuTime()-before+cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime()
@@ -90,7 +93,8 @@ func (r *region) cpuTime() (sum time.Duration) {
 		line, _ := os.ReadFile(dir + "/cmdline")
 		stat, _ := os.ReadFile(dir + "/stat")
 		fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-		if len(fields) > 12 && slices.ContainsFunc(r.hosts, func(h *host) bool { return strings.Contains(string(line), h.dir+"/") }) {
+		if len(fields) > 12 && slices.ContainsFunc(r.hosts,
+			func(h *host) bool { return strings.Contains(string(line), h.dir+"/") }) {
 			user, _ := strconv.Atoi(fields[11])
 			system, _ := strconv.Atoi(fields[12])
 			sum += time.Duration(user+system) * 10 * time.Millisecond

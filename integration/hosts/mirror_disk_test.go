@@ -73,7 +73,9 @@ func TestMirrorTakesOverFromAFailedDisk(t *testing.T) {
 	shutDownExt4(t, dir)
 
 	for g, v := range guests {
-		testutil.Eventually(t, "the instance has left the failed disk", func() bool { return r.hostOf(t, g.id) != r.hosts[0] })
+		testutil.Eventually(t, "the instance has left the failed disk", func() bool {
+			return r.hostOf(t, g.id) != r.hosts[0]
+		})
 		g.await(t, "running")
 		v.verify(t, g)
 	}

@@ -75,7 +75,8 @@ func (v *volume) sumAfter(t testing.TB, g *guest, command string) string {
 // write changes one MiB, bypassing the guest's cache and flushes it.
 func (v *volume) write(t testing.TB, g *guest, mib int) {
 	t.Helper()
-	v.sum = v.sumAfter(t, g, fmt.Sprint("dd if=/dev/urandom of=$d bs=1M count=1 oflag=direct conv=fsync status=none seek=", mib))
+	v.sum = v.sumAfter(t, g, fmt.Sprint(
+		"dd if=/dev/urandom of=$d bs=1M count=1 oflag=direct conv=fsync status=none seek=", mib))
 }
 
 func (v *volume) verify(t testing.TB, g *guest) {

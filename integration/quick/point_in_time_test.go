@@ -32,7 +32,8 @@ func TestPointInTimeRestoreObeysPermissionsAndReadsRemoteTiers(t *testing.T) {
 			{"Effect":"Deny","Action":"s3:DeleteObject","Resource":"arn:aws:s3:::files/undeletable"},
 			{"Effect":"Deny","Action":"s3:GetObjectVersion","Resource":"arn:aws:s3:::files/unreadable"},
 			{"Effect":"Deny","Action":"s3:PutObject","Resource":"arn:aws:s3:::files/unwritable"}]}`))
-		user.must(post("aureole", "/admin/v1/buckets/restore-to-time", `{"bucket":"files","time":%q,"apply":true}`, before))
+		user.must(post("aureole", "/admin/v1/buckets/restore-to-time", `{"bucket":"files","time":%q,"apply":true}`,
+			before))
 		for _, key := range []string{"undeletable", "unreadable", "unwritable"} {
 			c.wantBody(s3("GET", "/files/"+key, ""), "new")
 		}

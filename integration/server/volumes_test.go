@@ -37,7 +37,8 @@ func startStorageNode(t *testing.T) (sh func(script string) string) {
 		host, dir, repository(t, "dist"))
 	sh = func(script string) string {
 		t.Helper()
-		return local(t, `AUREOLE_DATA=$2/data PATH=$2/usr/bin:$PATH sh "$1" run "$2" sh -ec "cd $2; $3"`, host, dir, script)
+		return local(t, `AUREOLE_DATA=$2/data PATH=$2/usr/bin:$PATH sh "$1" run "$2" sh -ec "cd $2; $3"`, host, dir,
+			script)
 	}
 	sh(`aureole cluster init
 		aureole serve --node-name storage --listen ` + storageAddress + `:9000 --trust-plain-http --hypervisor libvirt \

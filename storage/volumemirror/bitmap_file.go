@@ -9,7 +9,8 @@ import (
 	"os"
 )
 
-// loadBitmap reads the bitmap's file. A copy whose file is missing or corrupt has never been in sync, as far as it knows.
+// loadBitmap reads the bitmap's file. A copy whose file is missing or corrupt has never been in sync, as far as it
+// knows.
 func (r *replica) loadBitmap() error {
 	if r.Bitmap == "" {
 		return nil
@@ -107,7 +108,8 @@ func (r *replica) checkBitmap() error {
 		defer f.Close()
 		_, err = f.ReadAt(stored, 0)
 	}
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) || err == nil && !bytes.Equal(stored, r.flushes.bytes()) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) || err == nil &&
+		!bytes.Equal(stored, r.flushes.bytes()) {
 		return fmt.Errorf("%w: %s was replaced", ErrOutdated, r.Bitmap)
 	}
 	return err

@@ -147,8 +147,8 @@ func (h *host) partition(on bool) {
 	h.network.Partition(func(_, _ netip.Addr) bool { return on })
 }
 
-// stayAway waits, and declares the host lost if its lease expires meanwhile.
-func (h *host) stayAway(d time.Duration) {
+// stayUnreachable waits, and declares the host lost if its lease expires meanwhile.
+func (h *host) stayUnreachable(d time.Duration) {
 	time.Sleep(min(d, lease))
 	h.update(func(r *record) {
 		if d > lease && r.primary == h.number {

@@ -143,7 +143,7 @@ func (d *disk) remount() (m mount) {
 	return m
 }
 
-// The kinds of access. A dead disk still answers from its cache of names and sizes.
+// The kinds of access. A dead disk still responds from its cache of names and sizes.
 const (
 	cachedAccess = iota
 	readAccess
@@ -244,7 +244,8 @@ func (f *file) ReadAt(p []byte, offset int64) (n int, _ error) {
 			page := f.cached.page(at / pageSize)
 			n += copy(p[n:want], page[at%pageSize:])
 		}
-		if f.mount.read += int64(n); n < len(p) {
+		f.mount.read += int64(n)
+		if n < len(p) {
 			return io.EOF
 		}
 		return nil

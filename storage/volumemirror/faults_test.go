@@ -61,7 +61,7 @@ func faults() []fault {
 		}},
 		{"partition", func(h *host) {
 			h.partition(true)
-			h.stayAway(h.someTime())
+			h.stayUnreachable(h.someTime())
 			h.partition(false)
 		}},
 		{"connection reset", func(h *host) { h.network.Reset(h.ip) }},
@@ -138,7 +138,8 @@ func (c *cluster) wantEqualCopies() {
 			for page := range mine.pages {
 				equal = equal && mine.page(page) == theirs.page(page)
 			}
-			if (!equal || mine.size != theirs.size) && strings.HasPrefix(path, "/volumes") && !strings.HasSuffix(path, ".new") {
+			if (!equal || mine.size != theirs.size) && strings.HasPrefix(path, "/volumes") &&
+				!strings.HasSuffix(path, ".new") {
 				c.t.Fatalf("the copies of %s differ, but are in sync", path)
 			}
 		}
@@ -148,7 +149,8 @@ func (c *cluster) wantEqualCopies() {
 
 func (h *host) wantColdPage(version uint64) {
 	h.t.Helper()
-	if page := h.disk.snapshot()[dataPath].page(coldOffset / pageSize); !bytes.Equal(page[:], stamp(coldOffset, version)) {
+	if page := h.disk.snapshot()[dataPath].page(coldOffset / pageSize); !bytes.Equal(page[:],
+		stamp(coldOffset, version)) {
 		h.t.Fatalf("the copy of host %d was overwritten", h.number)
 	}
 }
@@ -156,7 +158,7 @@ func (h *host) wantColdPage(version uint64) {
 func (h *host) restart(meanwhile func()) {
 	h.crash()
 	meanwhile()
-	h.stayAway(h.someTime())
+	h.stayUnreachable(h.someTime())
 	h.start()
 }
 
@@ -165,7 +167,8 @@ func (h *host) loseDisk(fail func()) {
 	h.disk.do(fail)
 	h.awaitProgress(time.Minute)
 	h.restart(func() {
-		if h.disk.losePower(h.random); h.random.IntN(2) == 0 {
+		h.disk.losePower(h.random)
+		if h.random.IntN(2) == 0 {
 			h.disk.restore(nil)
 		}
 	})
@@ -173,8 +176,9 @@ func (h *host) loseDisk(fail func()) {
 
 func (h *host) suspend(wholeHost bool) {
 	h.disk.do(func() { h.disk.hung = true })
-	if h.partition(wholeHost); wholeHost {
-		h.stayAway(h.someTime())
+	h.partition(wholeHost)
+	if wholeHost {
+		h.stayUnreachable(h.someTime())
 	} else {
 		time.Sleep(h.someTime())
 	}

@@ -76,7 +76,8 @@ func (m *model) run(ctx context.Context, set *volumemirror.Set) {
 	m.locked(func() {
 		for offset, version := range saw {
 			if !slices.Contains(m.legal[offset], version) {
-				m.t.Errorf("lost a flushed write: offset %d has version %d, want one of %v", offset, version, m.legal[offset])
+				m.t.Errorf("lost a flushed write: offset %d has version %d, want one of %v", offset, version,
+					m.legal[offset])
 				break
 			}
 		}
@@ -144,7 +145,8 @@ func (b *boot) step(ctx context.Context, writer int64, unflushed map[int64]uint6
 	if version, ok := b.read(offsets[0]); ok && version != batch[offsets[0]] {
 		b.t.Errorf("read version %d after writing version %d", version, batch[offsets[0]])
 	}
-	if maps.Copy(unflushed, batch); rand.N(3) == 0 && b.set.Flush(ctx) == nil {
+	maps.Copy(unflushed, batch)
+	if rand.N(3) == 0 && b.set.Flush(ctx) == nil {
 		b.locked(func() { b.flushed(unflushed) })
 		clear(unflushed)
 	}

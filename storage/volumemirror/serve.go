@@ -58,7 +58,8 @@ func (r *replica) apply(m *message) (response peer.Message, err error) {
 		return nil, r.countFlush(flushCount{uint64(m.offset), uint64(m.offset)})
 	case opCheckpoint:
 		in := peer.Decoder{Rest: m.data}
-		if b := readBitmap(&in); in.Err == nil {
+		b := readBitmap(&in)
+		if in.Err == nil {
 			r.recent = regions{}
 			return nil, r.saveBitmap(b)
 		}
@@ -123,7 +124,8 @@ func (r *replica) putOrRemove(m *message) error {
 
 func isZero(p []byte) bool { return bytes.Count(p, []byte{0}) == len(p) }
 
-// sums returns the SHA-256 of each block. A block of zeros, which is common and cheap to recognize, gets a sum of zeros.
+// sums returns the SHA-256 of each block. A block of zeros, which is common and cheap to recognize, gets a sum of
+// zeros.
 func sums(extent []byte) (all []byte) {
 	for block := range slices.Chunk(extent, blockSize) {
 		var sum [sha256.Size]byte

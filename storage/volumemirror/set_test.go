@@ -28,7 +28,7 @@ func TestResynchronizationReadsOnlyDirtyRegions(t *testing.T) {
 		}
 		write(regions, 1)
 		// The mirror loses power; then the primary, briefly; then the primary, until the mirror has taken over.
-		for n, away := range []time.Duration{0, 0, 2 * lease} {
+		for n, outage := range []time.Duration{0, 0, 2 * lease} {
 			time.Sleep(time.Minute)
 			write(dirty, byte(2+n))
 			h := c.hosts[c.read().primary^max(1-n, 0)]
@@ -37,13 +37,14 @@ func TestResynchronizationReadsOnlyDirtyRegions(t *testing.T) {
 			for _, h := range c.hosts {
 				h.disk.do(func() { h.disk.read = 0 })
 			}
-			h.stayAway(away)
+			h.stayUnreachable(outage)
 			h.start()
 			c.settle()
 			for _, h := range c.hosts {
 				h.disk.do(func() {
 					if h.disk.read > 2*dirty*regionSize+1<<20 {
-						t.Errorf("restart %d: a host read %d MiB for %d dirty MiB", n, h.disk.read>>20, dirty*regionSize>>20)
+						t.Errorf("restart %d: a host read %d MiB for %d dirty MiB", n, h.disk.read>>20,
+							dirty*regionSize>>20)
 					}
 				})
 			}

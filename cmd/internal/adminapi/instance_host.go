@@ -18,7 +18,8 @@ type InstanceHost struct {
 }
 
 func errNeedsStorageNode() error {
-	return errs.New(errs.Invalid, "", "a compute-only node knows only its own instances and volumes; use a storage node")
+	return errs.New(errs.Invalid, "",
+		"a compute-only node knows only its own instances and volumes; use a storage node")
 }
 
 // findNode returns the node with a name or an ID, or nil.

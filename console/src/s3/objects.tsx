@@ -69,7 +69,9 @@ export function Objects({ bucket: Bucket }: { bucket: string }) {
   };
   const actions = (entries: Entry[]) => [
     download(onlyObjects(entries)),
-    ...(versions ? [undelete(entries), restoreToTime(Bucket, prefix)] : [share(entries.length === 1 ? onlyObjects(entries)[0] : undefined)]),
+    ...(versions
+      ? [undelete(entries), restoreToTime(Bucket, prefix)]
+      : [share(entries.length === 1 ? onlyObjects(entries)[0] : undefined)]),
     copyObjects(entries, prefix),
     deleteObjects(entries, !!versions),
     createDirectory(Bucket, prefix),

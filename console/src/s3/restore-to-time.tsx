@@ -32,7 +32,9 @@ function restore(input: Input, report: Report) {
       `${totals.restore} ${restored}, ${totals.hide} ${hidden}, ${totals.unchanged} unchanged, ${totals.error} with errors.`;
     const lines: string[] = [];
     for (let after: string | undefined = ''; after !== undefined; ) {
-      const page: Page = await admin<Page>('POST', '/buckets/restore-to-time', { ...input, after }).run(limited(signal));
+      const page: Page = await admin<Page>('POST', '/buckets/restore-to-time', { ...input, after }).run(
+        limited(signal),
+      );
       for (const { key, version, error } of page.changes) {
         const change = version ? 'restore' : 'hide';
         const kind = error ? 'error' : change;

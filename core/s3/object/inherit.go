@@ -40,7 +40,9 @@ func (tx *keyTx) mayKeep(who *iam.Principal, source string, r *record) error {
 }
 
 // mayCarryOver authorizes writing r, a version of source, to key with all of its attributes.
-func (wr *writer) mayCarryOver(ctx context.Context, who *iam.Principal, b *bucket, source, key string, r *record) error {
+func (wr *writer) mayCarryOver(
+	ctx context.Context, who *iam.Principal, b *bucket, source, key string, r *record,
+) error {
 	az := wr.access
 	conditions := storageConditions(r)
 	var further []string

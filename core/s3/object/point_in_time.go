@@ -56,9 +56,12 @@ const (
 	pointInTimeWorkers = 8
 )
 
-// RestoreToTime returns one page of a versioned bucket's keys to the state that their versions show for a time. who must
-// belong to the bucket's account, and needs the permissions to make each change by hand. A nil who is the operator.
-func (s *Service) RestoreToTime(ctx context.Context, who *iam.Principal, in PointInTimeInput) (*PointInTimePage, error) {
+// RestoreToTime returns one page of a versioned bucket's keys to the state that their versions show for a time. who
+// must belong to the bucket's account, and needs the permissions to make each change by hand. A nil who is the
+// operator.
+func (s *Service) RestoreToTime(
+	ctx context.Context, who *iam.Principal, in PointInTimeInput,
+) (*PointInTimePage, error) {
 	page, err := s.restoreToTime(ctx, who, in)
 	if err != nil {
 		return nil, failed("object.RestoreToTime", in.Bucket, err)
@@ -66,7 +69,9 @@ func (s *Service) RestoreToTime(ctx context.Context, who *iam.Principal, in Poin
 	return page, nil
 }
 
-func (s *Service) restoreToTime(ctx context.Context, who *iam.Principal, in PointInTimeInput) (*PointInTimePage, error) {
+func (s *Service) restoreToTime(
+	ctx context.Context, who *iam.Principal, in PointInTimeInput,
+) (*PointInTimePage, error) {
 	switch {
 	case in.Time.IsZero() || in.Time.After(time.Now()):
 		return nil, invalidArgument("The time to restore must be in the past.")
@@ -133,7 +138,8 @@ func (s *Service) keysAfter(ctx context.Context, b *bucket, prefix, after string
 	err = s.catalog.read(ctx, b, func(view kv.View) error {
 		it, head := view.Scan(listSpan(b.ID, prefix, "", pointInTimeKeys)), len(rows.ObjectKey(b.ID, ""))
 		keys = nil
-		for ok := it.SeekGE(rows.ObjectKey(b.ID, max(prefix, after+"\x00"))); ok && len(keys) < pointInTimeKeys; ok = it.Next() {
+		for ok := it.SeekGE(rows.ObjectKey(b.ID, max(prefix, after+"\x00"))); ok &&
+			len(keys) < pointInTimeKeys; ok = it.Next() {
 			keys = append(keys, string(it.Key()[head:]))
 		}
 		return it.Close()
@@ -156,7 +162,9 @@ type keyRestore struct {
 // run returns nil if the key needs no change. An error that concerns only this key is part of the change.
 func (r *keyRestore) run(ctx context.Context, at time.Time, apply bool) (*KeyChange, error) {
 	for moves := 0; ; moves++ {
-		err := kv.Read(ctx, r.writer.kv, r.b.shards.Of(r.key), func(view kv.View) error { return r.plan(ctx, view, at) })
+		err := kv.Read(ctx, r.writer.kv, r.b.shards.Of(r.key), func(view kv.View) error {
+			return r.plan(ctx, view, at)
+		})
 		if errors.Is(err, errNoChange) {
 			return nil, nil
 		}
@@ -202,7 +210,8 @@ func (r *keyRestore) plan(ctx context.Context, view kv.View, at time.Time) error
 	})
 	for ok := it.First(); ok && err == nil; ok = it.Next() { // the newest comes first
 		v := &savedVersion{key: r.key}
-		if err = cmp.Or(ctx.Err(), v.Decode(bytes.Clone(it.Value()))); v.Modified > at.UnixMilli() {
+		err = cmp.Or(ctx.Err(), v.Decode(bytes.Clone(it.Value())))
+		if v.Modified > at.UnixMilli() {
 			continue
 		}
 		if !v.Is(rows.FlagMarker) {
@@ -223,7 +232,8 @@ func (r *keyRestore) plan(ctx context.Context, view kv.View, at time.Time) error
 // ransomware copies objects onto themselves with a key of its own.
 func (r *record) standsFor(old *record) bool {
 	a, b := &r.Detail, &old.Detail
-	return !r.Is(rows.FlagMarker) && r.Size == old.Size && r.ETag() == old.ETag() && reflect.DeepEqual(r.Sums, old.Sums) &&
+	return !r.Is(rows.FlagMarker) && r.Size == old.Size && r.ETag() == old.ETag() &&
+		reflect.DeepEqual(r.Sums, old.Sums) &&
 		a.Headers == b.Headers && slices.Equal(a.Meta, b.Meta) && slices.Equal(a.Tags, b.Tags) &&
 		r.Owner == old.Owner && bytes.Equal(a.ACL, b.ACL) && r.AnnotationSet().Bytes == old.AnnotationSet().Bytes &&
 		a.Enc == b.Enc && a.EncID == b.EncID && a.EncContext == b.EncContext &&

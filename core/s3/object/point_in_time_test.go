@@ -27,7 +27,8 @@ func (w *world) restoreTo(at time.Time, prefix string, apply bool) (changes int)
 	for in := (object.PointInTimeInput{Bucket: "bkt", Prefix: prefix, Time: at, Apply: apply}); ; {
 		page := testutil.MustGet(w.RestoreToTime(ctx, &alice, in))(w.t)
 		for _, c := range page.Changes {
-			if changes++; c.Error != "" {
+			changes++
+			if c.Error != "" {
 				w.t.Errorf("restoring %s: %s", c.Key, c.Error)
 			}
 		}
@@ -74,7 +75,8 @@ func TestPointInTimeRestoreMatchesTheRecordedHistory(t *testing.T) {
 			want, exists := now[key]
 			got, _, err := w.getIn(&object.GetInput{Bucket: "bkt", Key: key, Customer: want.customer})
 			if exists && (err != nil || !bytes.Equal(got, want.data)) || !exists && errs.KindOf(err) != errs.NotFound {
-				t.Fatalf("%s has %d bytes, with error %v; want %d bytes, existing: %t", key, len(got), err, len(want.data), exists)
+				t.Fatalf("%s has %d bytes, with error %v; want %d bytes, existing: %t", key, len(got), err,
+					len(want.data), exists)
 			}
 			if want.note != "" {
 				w.wantAnnotations("bkt", key, "", map[string]string{"note": want.note})
@@ -96,7 +98,8 @@ func TestPointInTimeRestoreMatchesTheRecordedHistory(t *testing.T) {
 			versions, planned := len(w.versionsOf("bkt")), w.restoreTo(times[past], prefix, false)
 			made, again := w.restoreTo(times[past], prefix, true), w.restoreTo(times[past], prefix, true)
 			if added := len(w.versionsOf("bkt")) - versions; made != planned || added != planned || again != 0 {
-				t.Fatalf("%d changes were previewed, %d made and %d repeated, adding %d versions", planned, made, again, added)
+				t.Fatalf("%d changes were previewed, %d made and %d repeated, adding %d versions", planned, made,
+					again, added)
 			}
 			maps.DeleteFunc(now, func(key string, _ pastObject) bool { return strings.HasPrefix(key, prefix) })
 			for key, o := range states[past] {
@@ -110,7 +113,8 @@ func TestPointInTimeRestoreMatchesTheRecordedHistory(t *testing.T) {
 	// The restored versions outlive their sources.
 	w.restoreTo(times[len(times)/2], "", true)
 	now = states[len(times)/2]
-	for _, e := range testutil.MustGet(w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", MaxKeys: 1000}))(t).Entries {
+	for _, e := range testutil.MustGet(
+		w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", MaxKeys: 1000}))(t).Entries {
 		if !e.IsLatest {
 			w.deleteKey(e.Key, e.VersionID)
 		}

@@ -41,7 +41,9 @@ func (r *keyRestore) apply(ctx context.Context) error {
 	}
 	// A recovery from the live index knows how to read a version's rows.
 	source := &bucketRecovery{saved: r.index, cold: r.Cold, from: r.b, to: r.b}
-	err := kv.Read(ctx, r.writer.kv, r.b.shards.Of(r.key), func(view kv.View) error { return source.load(ctx, view, v) })
+	err := kv.Read(ctx, r.writer.kv, r.b.shards.Of(r.key), func(view kv.View) error {
+		return source.load(ctx, view, v)
+	})
 	if err != nil {
 		return err
 	}
@@ -57,7 +59,8 @@ func (r *keyRestore) apply(ctx context.Context) error {
 	return r.addVersion(ctx, source)
 }
 
-// change commits only if the versions that were planned with are unchanged. So the wanted version still holds its blobs.
+// change commits only if the versions that were planned with are unchanged. So the wanted version still holds its
+// blobs.
 func (r *keyRestore) change(ctx context.Context, f func(*keyTx) error) error {
 	return r.writer.change(ctx, r.b, r.key, func(tx *keyTx) error {
 		if err := requireVersioning(tx.b); err != nil {
@@ -77,8 +80,8 @@ func (r *keyRestore) change(ctx context.Context, f func(*keyTx) error) error {
 	})
 }
 
-// addVersion makes a twin of the wanted version current. It copies only what cannot be shared: inline data, annotations,
-// and data in a remote tier. Nothing is decrypted.
+// addVersion makes a twin of the wanted version current. It copies only what cannot be shared: inline data,
+// annotations, and data in a remote tier. Nothing is decrypted.
 func (r *keyRestore) addVersion(ctx context.Context, source *bucketRecovery) error {
 	v, id := r.wanted, rows.NewVersionID(kv.TimeOf(r.writer.kv).Latest, r.current.ID)
 	rec, parts := r.twin(id), v.parts

@@ -203,7 +203,8 @@ func changeProblem(err error) string {
 	case errors.Is(err, hypervisor.ErrOutrun):
 		return "The instance writes faster than the volume can be copied. Try again when it writes less"
 	}
-	return cmp.Or(records.Problem(err), "The volume could not be copied to its new storage. Ask the operator for the cause")
+	return cmp.Or(records.Problem(err),
+		"The volume could not be copied to its new storage. Ask the operator for the cause")
 }
 
 // attempt copies a volume, and switches to the copy.

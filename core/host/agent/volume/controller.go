@@ -36,8 +36,8 @@ type Config struct {
 	Metrics       *controller.Metrics
 }
 
-// Controller reconciles the volumes of a host. Each volume is a key in several queues, so that it can be frozen again or
-// resized while a snapshot is stored or its mirror is synchronized.
+// Controller reconciles the volumes of a host. Each volume is a key in several queues, so that it can be frozen again
+// or resized while a snapshot is stored or its mirror is synchronized.
 type Controller struct {
 	cfg      Config
 	log      *slog.Logger

@@ -36,7 +36,9 @@ func (c *Controller) reconcileScrub(ctx context.Context, id string) error {
 		since.Abs() < c.cfg.ScrubInterval {
 		return nil
 	}
-	return c.scrubbing.Do(controller.ForAccount(ctx, v.Account), func() error { return c.cfg.Files.scrub(ctx, v, rate) })
+	return c.scrubbing.Do(controller.ForAccount(ctx, v.Account), func() error {
+		return c.cfg.Files.scrub(ctx, v, rate)
+	})
 }
 
 func (st *Store) scrub(ctx context.Context, v *records.Volume, rate int64) error {

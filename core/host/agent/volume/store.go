@@ -84,7 +84,8 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 		transfers: diskfile.NewTransfers(),
 		sets:      map[string]*volumeio.Volume{}, arriving: map[string]*records.Volume{},
 	}
-	st.helper = volumeio.NewClient(life, volumeio.Config{Dir: cfg.Dir.VolumeIO(), Stale: st.markStale, Activate: st.activate})
+	st.helper = volumeio.NewClient(life,
+		volumeio.Config{Dir: cfg.Dir.VolumeIO(), Stale: st.markStale, Activate: st.activate})
 	return st, nil
 }
 

@@ -105,7 +105,8 @@ func (st *Store) authorizeExport(ctx context.Context, conn *net.UnixConn, name s
 	if err != nil {
 		return err
 	}
-	if v == nil || !slices.ContainsFunc(v.Instances(), func(i string) bool { return st.cfg.Hypervisor.RunsAs(i, uid) }) {
+	if v == nil || !slices.ContainsFunc(v.Instances(),
+		func(i string) bool { return st.cfg.Hypervisor.RunsAs(i, uid) }) {
 		return fmt.Errorf("the user %d is not the emulator of an instance that has the volume %.64q", uid, id)
 	}
 	return nil

@@ -24,8 +24,8 @@ var errNoSocket = errs.New(errs.Invalid, "",
 	"The path of the host's instance directory is too long for mirrored volumes")
 
 const (
-	// mirrorPatience is how long a volume that is being opened waits for an in-sync mirror that does not respond.
-	mirrorPatience = 15 * time.Second
+	// mirrorWaitTimeout is how long a volume that is being opened waits for an in-sync mirror that does not respond.
+	mirrorWaitTimeout = 15 * time.Second
 	// helperTimeout limits the calls of the helper process whose duration does not depend on the size of a volume.
 	helperTimeout = 45 * time.Second
 )
@@ -94,14 +94,14 @@ func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*volumeio.Vol
 // the mirror stays unreachable, the volume is used anyway: otherwise either host's failure would take the volume down.
 // A rollback is then found when the mirror returns, and both copies are kept.
 func (st *Store) verifyLocalCopy(ctx context.Context, set *volumeio.Volume, v *records.Volume) error {
-	patience, cancel := context.WithTimeout(ctx, mirrorPatience)
+	waitCtx, cancel := context.WithTimeout(ctx, mirrorWaitTimeout)
 	defer cancel()
-	for v.Protected() && patience.Err() == nil {
-		err := st.connectMirror(patience, set, v)
+	for v.Protected() && waitCtx.Err() == nil {
+		err := st.connectMirror(waitCtx, set, v)
 		if err == nil || errors.Is(err, volumemirror.ErrOutdated) || set.Closed() {
 			return err
 		}
-		controller.Sleep(patience, time.Second/4)
+		controller.Sleep(waitCtx, time.Second/4)
 		if v, err = st.reporter.localVolume(ctx, v.Account, v.ID); err != nil {
 			return err
 		}
@@ -179,7 +179,8 @@ func (st *Store) connectMirror(ctx context.Context, set *volumeio.Volume, v *rec
 	if err != nil {
 		return err
 	}
-	err = set.Connect(ctx, link, volumemirror.Placement{Epoch: v.PlacementEpoch, Rebuild: v.RebuildEpoch, InSync: v.InSync})
+	err = set.Connect(ctx, link, volumemirror.Placement{Epoch: v.PlacementEpoch, Rebuild: v.RebuildEpoch,
+		InSync: v.InSync})
 	_ = link.Socket.Close() // the helper has its own descriptor
 	if errors.Is(err, volumemirror.ErrSplitBrain) && !v.Diverged {
 		return errors.Join(err, st.reportComparison(ctx, v, true, false))
@@ -192,7 +193,8 @@ func (st *Store) syncMirror(ctx context.Context, v *records.Volume) error {
 	if err != nil {
 		return err
 	}
-	if state, err := st.helper.State(ctx, v.ID); err != nil || v.InSync && state.InSync && state.Epoch == v.PlacementEpoch {
+	if state, err := st.helper.State(ctx, v.ID); err != nil || v.InSync && state.InSync &&
+		state.Epoch == v.PlacementEpoch {
 		return err
 	}
 	if err := st.connectMirror(ctx, set, v); err != nil {

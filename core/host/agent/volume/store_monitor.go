@@ -77,7 +77,8 @@ func (st *Store) failOver(ctx context.Context, id string, state volumeio.State) 
 		return err
 	}
 	if pid <= 0 { // only the hypervisor can confirm that the guest is off
-		if m, err := st.cfg.Hypervisor.Get(ctx, i.ID); m.State.On() || err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
+		if m, err := st.cfg.Hypervisor.Get(ctx, i.ID); m.State.On() || err != nil &&
+			!errors.Is(err, hypervisor.ErrNotFound) {
 			return err
 		}
 	} else if err := syscall.Kill(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {

@@ -38,7 +38,7 @@ type Client struct {
 	absent  bool // no helper runs, so none will until this client starts one
 }
 
-// NewClient returns a client that works until life is done. The program must call [Main].
+// NewClient returns a client that works until life is done. The binary must call [Main].
 func NewClient(life context.Context, cfg Config) *Client { return &Client{cfg: cfg, life: life} }
 
 // Wait waits for the helper's calls to end, once the client's life is done. The helper keeps running.

@@ -3,7 +3,7 @@
 //
 // The helper decides nothing, holds no key of the cluster and listens on no port. The server authenticates and
 // authorizes each connection, from an emulator or from another host, and then passes the socket to the helper. The
-// helper calls back when a mirror must be recorded as stale. While no server answers, a volume whose mirror fails
+// helper calls back when a mirror must be recorded as stale. While no server responds, a volume whose mirror fails
 // completes no write.
 //
 // The server starts the helper on demand. The helper exits when it has no server, no guest and no mirror to receive. If

@@ -97,7 +97,8 @@ func (h *helper) closeUnused() bool {
 func (h *helper) ask(ctx context.Context, op, account, volume string) error {
 	for {
 		if server := h.server.Load(); server.alive() {
-			if _, err := server.call(ctx, &message{Op: op, Account: account, Volume: volume}); err == nil || server.alive() {
+			if _, err := server.call(ctx, &message{Op: op, Account: account, Volume: volume}); err == nil ||
+				server.alive() {
 				return err
 			}
 		}

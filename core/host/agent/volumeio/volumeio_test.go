@@ -38,7 +38,8 @@ type host struct {
 
 func newHost(t *testing.T) *host {
 	dir := t.TempDir()
-	h := &host{source: volumeio.Source{ID: "vol-1", Files: volumemirror.Files{Dir: dir, Prefix: "vol-1.", Bitmap: dir + "/bitmap"}}}
+	h := &host{source: volumeio.Source{ID: "vol-1",
+		Files: volumemirror.Files{Dir: dir, Prefix: "vol-1.", Bitmap: dir + "/bitmap"}}}
 	h.start(t)
 	t.Cleanup(func() {
 		testutil.Eventually(t, "the exit of the idle helper", func() bool {
@@ -54,13 +55,14 @@ func newHost(t *testing.T) *host {
 
 func (h *host) start(t *testing.T) {
 	life, cancel := context.WithCancel(t.Context())
-	h.Client = volumeio.NewClient(life, volumeio.Config{Dir: h.source.Files.Dir, Stale: func(context.Context, string, string) error {
-		if h.deposed.Load() {
-			return errors.New("the volume is on another host")
-		}
-		h.staleMarks.Add(1)
-		return nil
-	}})
+	h.Client = volumeio.NewClient(life,
+		volumeio.Config{Dir: h.source.Files.Dir, Stale: func(context.Context, string, string) error {
+			if h.deposed.Load() {
+				return errors.New("the volume is on another host")
+			}
+			h.staleMarks.Add(1)
+			return nil
+		}})
 	h.stop = func() {
 		cancel()
 		h.Wait()
@@ -83,7 +85,8 @@ func socketPair(t *testing.T) (a, b *os.File) {
 func connect(t *testing.T, v *volumeio.Volume, mirror *host, secret byte) error {
 	near, far := socketPair(t)
 	defer near.Close()
-	testutil.Must(t, mirror.Receive(t.Context(), mirror.source, peer.Detached{Socket: far, Secret: make([]byte, 32)}, 1))
+	testutil.Must(t, mirror.Receive(t.Context(), mirror.source, peer.Detached{Socket: far, Secret: make([]byte, 32)},
+		1))
 	far.Close()
 	return v.Connect(t.Context(), peer.Detached{Socket: near, Secret: bytes.Repeat([]byte{secret}, 32)},
 		volumemirror.Placement{Epoch: 1})
@@ -106,7 +109,8 @@ func newPair(t *testing.T) (primary, mirror *host, g guest) {
 	near, far := socketPair(t)
 	t.Cleanup(func() { near.Close() })
 	conn := testutil.MustGet(net.FileConn(far))(t)
-	testutil.Must(t, errors.Join(primary.Export(ctx, primary.source, v, layer, conn.(*net.UnixConn)), conn.Close(), far.Close()))
+	testutil.Must(t, errors.Join(primary.Export(ctx, primary.source, v, layer, conn.(*net.UnixConn)), conn.Close(),
+		far.Close()))
 	testutil.MustGet(io.CopyN(io.Discard, near, 20+12+20))(t) // the end of the negotiation
 	return primary, mirror, guest{near}
 }
@@ -136,12 +140,14 @@ func TestWritesReachBothCopiesWhileTheServersAreDown(t *testing.T) {
 	primary.start(t)
 	mirror.start(t)
 	testutil.MustGet(primary.Open(t.Context(), primary.source))(t)
-	if state := testutil.MustGet(primary.State(t.Context(), "vol-1"))(t); !state.InSync || primary.staleMarks.Load() != 0 {
+	if state := testutil.MustGet(primary.State(t.Context(), "vol-1"))(t); !state.InSync ||
+		primary.staleMarks.Load() != 0 {
 		t.Fatalf("after the restart the state is %+v, with %d stale marks", state, primary.staleMarks.Load())
 	}
 	testutil.Must(t, mirror.Release(t.Context(), "vol-1"))
 	if !g.store(t, "six") || primary.staleMarks.Load() != 1 {
-		t.Fatalf("without the mirror a write has failed, or the new server got %d stale marks", primary.staleMarks.Load())
+		t.Fatalf("without the mirror a write has failed, or the new server got %d stale marks",
+			primary.staleMarks.Load())
 	}
 }
 
