@@ -23,6 +23,7 @@ type pair[S cloudtest.Server] struct {
 	t       testing.TB
 	a, b    S
 	link    *link
+	cloud   *cloudtest.Cloud // nil with processes
 	account string
 	root    accessKey // of the account
 
@@ -82,7 +83,7 @@ func inVirtualTime(t *testing.T, test func(*testing.T, *virtualPair), flags ...s
 func unpairedInVirtualTime(t *testing.T, test func(*testing.T, *virtualPair), flags ...string) {
 	t.Parallel()
 	cloudtest.Run(t, func(t *testing.T, c *cloudtest.Cloud) {
-		p := &virtualPair{t: t, link: &link{listen: c.Client.Listen, dial: c.Client.DialContext}}
+		p := &virtualPair{t: t, cloud: c, link: &link{listen: c.Client.Listen, dial: c.Client.DialContext}}
 		p.start = func(name string) *cloudtest.Node {
 			n := c.Start(cloudtest.RegionFlags(name, flags...)...)
 			p.addresses[name] = p.link.proxy(t, n.RegionAddress())

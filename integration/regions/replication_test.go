@@ -93,9 +93,9 @@ func TestBacklogAndFailuresOfReplicationShowUntilTheyEnd(t *testing.T) {
 	testutil.MustGet(b.PutBucketPolicy(t.Context(), &s3.PutBucketPolicyInput{Bucket: b.name, Policy: new(`{"Statement":
 		[{"Effect":"Deny","Principal":"*","Action":"s3:ReplicateObject","Resource":"arn:aws:s3:::data/*"}]}`)}))(t)
 	a.put("denied", "1", s3.PutObjectInput{})
-	deleted := a.put("denied", "2", s3.PutObjectInput{})
+	deleted := a.put("deleted", "2", s3.PutObjectInput{})
 	wantStatus("replication has failed (versions: 2)")
-	a.delete("denied", deleted)
+	a.delete("deleted", deleted)
 	p.a.Kill()
 	testutil.Must(t, p.a.Start())
 	wantStatus("replication has failed (versions: 1)")

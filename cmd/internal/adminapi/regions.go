@@ -8,6 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/region"
+	"github.com/aureole-cloud/aureole/core/s3/object/replication"
 )
 
 // NewRegionToken is a request for a pairing token, with which another region can pair with this one.
@@ -26,6 +27,15 @@ type Pairing struct {
 type SharingChange struct {
 	Replace bool  `json:"replace,omitempty"` // for the verb "follow"
 	Seconds int32 `json:"seconds,omitempty"` // for the verb "unlock"
+	// DeleteMarkers is "send" or "discard", for the verbs "share" and "follow" while delete markers wait.
+	DeleteMarkers string `json:"deleteMarkers,omitempty"`
+}
+
+// PairStatus is the state of the pair and of its buckets.
+type PairStatus struct {
+	region.Status
+	RecoveryPoints        []replication.BucketStatus `json:"recoveryPoints"`
+	RecoveryPointsProblem string                     `json:"recoveryPointsProblem,omitempty"` // why some may be missing
 }
 
 type regionLimit struct {
@@ -33,7 +43,12 @@ type regionLimit struct {
 }
 
 func (h *handler) regionStatus(r *http.Request) (any, error) {
-	return h.Regions.Status(r.Context()), nil
+	s := PairStatus{Status: h.Regions.Status(r.Context())}
+	var err error
+	if s.RecoveryPoints, err = h.Objects.Replication.RecoveryPoints(r.Context()); err != nil {
+		s.RecoveryPointsProblem = err.Error() // cutting the pair and failing over must work without the object index
+	}
+	return s, nil
 }
 
 func (h *handler) createRegionToken(r *http.Request) (any, error) {
@@ -71,7 +86,13 @@ func (h *handler) changeSharing(r *http.Request) (any, error) {
 		return nil, err
 	}
 	ctx, id := r.Context(), r.PathValue("id")
-	switch r.PathValue("verb") {
+	verb := r.PathValue("verb")
+	if verb == "share" || verb == "follow" && c.Replace {
+		if err := h.settleMarkers(r, id, c.DeleteMarkers); err != nil {
+			return nil, err
+		}
+	}
+	switch verb {
 	case "share":
 		return nil, h.Regions.Share(ctx, id)
 	case "follow":
@@ -88,7 +109,7 @@ func (h *handler) changeSharing(r *http.Request) (any, error) {
 }
 
 // RegionStatus returns the state of the region pair.
-func (c *Client) RegionStatus(ctx context.Context) (s region.Status, err error) {
+func (c *Client) RegionStatus(ctx context.Context) (s PairStatus, err error) {
 	return s, c.call(ctx, http.MethodGet, "region", nil, &s)
 }
 

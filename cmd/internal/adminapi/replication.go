@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -68,6 +69,7 @@ func (h *handler) syncReplicas(r *http.Request) (any, error) {
 			return nil, err
 		}
 	}
+	in.BothWays = account == ""
 	page, err := h.Objects.Replication.Sync(r.Context(), b, in.From, in.SyncOptions)
 	if e, ok := errors.AsType[*errs.E](err); ok && account != "" { // the cause may have the address of a target
 		return nil, &errs.E{Kind: e.Kind, Msg: e.Msg}
@@ -87,6 +89,15 @@ func (h *handler) addReplication(ctx context.Context, s *Status) {
 		return
 	}
 	s.Replication = new(replication.Sum(all))
+	h.addDifferences(ctx, s)
+	// The nodes report only delays that are the server's fault. In a pair, any delay holds back the recovery point.
+	if i := slices.IndexFunc(all, func(l replication.Backlog) bool { return l.ToPeer && l.AgeSeconds > 600 }); i >= 0 {
+		s.Attention = append(s.Attention, health.Problem{
+			Kind: health.KindQueue,
+			What: "the recovery point of the bucket " + all[i].Bucket + " is over 10 minutes old",
+			Fix:  `run "aureole admin replication status" to see the cause`,
+		})
+	}
 	if s.Replication.Failed > 0 {
 		s.Attention = append(s.Attention, health.Problem{
 			Kind: health.KindQueue, What: fmt.Sprintf("replication has failed (versions: %d)", s.Replication.Failed),

@@ -60,7 +60,8 @@ repopulate an empty region. It deletes nothing. Without BUCKET, it covers all bu
 rules.
 
 An object that is current on one side and behind a delete marker on the other is reported as a conflict.
-The command hides no current object unless you add --delete-markers.
+The command hides no current object unless you add --delete-markers. Current objects that only the
+paired region has are reported as extra.
 
 The command waits until everything is sent. You can interrupt it and run it again. The exit status is 1
 if a destination is still missing a version that a rule selects, or if there is a conflict.`,
@@ -105,6 +106,9 @@ func printBacklogs(w io.Writer, all []replication.Backlog) {
 		}
 		if l.Refusal != "" {
 			fmt.Fprintf(w, "    failed: %s\n", l.Refusal)
+		}
+		if l.Held > 0 {
+			fmt.Fprintf(w, "    held back until the failed versions are sent or deleted: %d\n", l.Held)
 		}
 	}
 }
@@ -167,7 +171,7 @@ func (r *replicationCommand) syncBucket(ctx context.Context, cl *adminapi.Client
 	// Sending does not resolve these states. Missing and different versions count only if nothing was sent.
 	lacking := states[replication.Refused] + states[replication.Excluded] + states[replication.Conflict]
 	if r.compare {
-		lacking += states[replication.Missing] + states[replication.Different]
+		lacking += states[replication.Missing] + states[replication.Different] + states[replication.Extra]
 	} else if !r.noWait {
 		if err := r.wait(ctx, cl, bucket); err != nil {
 			return err
@@ -192,7 +196,7 @@ func (r *replicationCommand) wait(ctx context.Context, cl *adminapi.Client, buck
 		}
 		switch sum := replication.Sum(all); {
 		// The oldest pending version predates this wait, so keep waiting.
-		case sum.Pending > 0 && sum.AgeSeconds >= (waited-clockSkew).Seconds():
+		case sum.Pending > sum.Held && sum.AgeSeconds >= (waited-clockSkew).Seconds():
 		case sum.Failed > 0:
 			printBacklogs(r.out, all)
 			return fmt.Errorf("replication has failed (versions: %d)", sum.Failed)

@@ -23,7 +23,7 @@ func (p *program) region() *cobra.Command {
 	}
 	addRemoteFlags(c)
 	var asJSON bool
-	status := p.call("status", "Show the paired region and the shared accounts", 0, "",
+	status := p.call("status", "Show the paired region, the shared accounts and the recovery points", 0, "",
 		func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) {
 			if asJSON {
 				return cl.RegionStatus(ctx)
@@ -79,11 +79,16 @@ func (p *program) sharingCommands() []*cobra.Command {
 	follow := verb("follow", "Replicate a shared account's users, roles and keys from the other region")
 	follow.Flags().BoolVar(&change.Replace, "replace", false,
 		"reuse an account from an earlier pairing: keep its data, and replace its users, roles, policies and keys")
+	share := verb("share", "Allow the other region to replicate an account")
+	for _, c := range []*cobra.Command{share, follow} {
+		c.Flags().StringVar(&change.DeleteMarkers, "delete-markers", "",
+			"`action` for deletions that were not replicated before this pairing: send or discard")
+	}
 	unlock := verb("unlock",
 		"Temporarily allow a shared account to remove legal holds, bypass governance retention and change KMS keys")
 	unlock.Flags().DurationVar(&lifted, "for", time.Hour, "`duration`, at most 24h; 0 restores the guard now")
 	return []*cobra.Command{
-		verb("share", "Allow the other region to replicate an account"), follow, unlock,
+		share, follow, unlock,
 		verb("home", "Make this region a shared account's home region, even while the other region is down"),
 		verb("unshare", "Stop sharing an account and remove its lock guard; the account and its data are kept"),
 	}
@@ -149,6 +154,10 @@ func (p *program) printPair(ctx context.Context, cl *adminapi.Client) error {
 			guard = "lifted until " + a.LiftedUntil.Format(time.RFC3339)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", a.ID, a.Home, guard, a.State)
+	}
+	printRecoveryPoints(w, s.RecoveryPoints)
+	if s.RecoveryPointsProblem != "" {
+		fmt.Fprintln(w, "Cannot read all recovery points:", s.RecoveryPointsProblem)
 	}
 	return w.Flush()
 }

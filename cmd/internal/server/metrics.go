@@ -26,6 +26,7 @@ func (s *Server) registerMetrics() error {
 		r.Register(observe.Health(s.monitor.health.Survey)),
 		r.Register(observe.Controllers(&s.controllers)),
 		r.Register(observe.Background(s.s3.objects.Background)),
+		r.Register(observe.RecoveryPoints(s.s3.objects.Replication.Worker)),
 		r.Register(observe.BucketLogs(s.front.s3.DroppedLogRecords)),
 		observe.Register(r, observe.Sources{
 			Build: buildinfo.Read(), Requests: s.monitor.requests, Conns: s.front.api.Conns, Store: s.store.Usage,

@@ -224,7 +224,7 @@ func familiesWithoutRows() map[string]string {
 			"compute.x compute.z dlm.e meter.i queue.m scale.n spool.d stack.d stack.g stack.u stack.w",
 		"background work writes them later":     "elb.h iam.l scale.t",
 		"they need several hosts, or a failure": "compute.A compute.P compute.l repair.held.",
-		"they need another server or directory": "backup.s cold.s migration.b/ migration.r/ region.a region.p",
+		"they need another server or directory": "backup.s cold.s migration.b/ migration.r/ region.a region.p region.w",
 	}
 }
 

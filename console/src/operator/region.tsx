@@ -12,9 +12,19 @@ interface Pair {
   problem?: string;
   limit: number;
   accounts: { id: string; home: string; state: string; liftedUntil?: string }[];
+  recoveryPoints: {
+    bucket: string;
+    peerBucket: string;
+    incoming: boolean;
+    recoveryPoint?: string;
+    filtered?: boolean;
+    equal?: string;
+    missing?: number;
+    conflicts?: number;
+  }[];
 }
 
-const Details = ({ peer, problem, limit, accounts }: Pair) => (
+const Details = ({ peer, problem, limit, accounts, recoveryPoints }: Pair) => (
   <>
     <Panel title="Peer">
       {peer ? (
@@ -41,6 +51,19 @@ const Details = ({ peer, problem, limit, accounts }: Pair) => (
         'Home region': (account) => account.home,
         Guard: (account) => (account.liftedUntil ? `Lifted until ${time(account.liftedUntil)}` : 'On'),
         Identities: (account) => capitalize(account.state),
+      }}
+    />
+    <ResourceTable
+      title="Recovery points"
+      rows={recoveryPoints}
+      id={(row) => [row.bucket, row.incoming ? 'from' : 'to', row.peerBucket].join(' ')}
+      columns={{
+        Bucket: (row) => row.bucket,
+        Replication: (row) => `${row.incoming ? 'From' : 'To'} ${row.peerBucket}${row.filtered ? ' (filtered)' : ''}`,
+        'Recovery point': (row) => (row.recoveryPoint ? time(row.recoveryPoint) : 'Unknown'),
+        'Last found equal': (row) => (row.equal ? time(row.equal) : 'Never'),
+        'Missing versions': (row) => String(row.missing ?? 0),
+        Conflicts: (row) => String(row.conflicts ?? 0),
       }}
     />
   </>

@@ -134,6 +134,11 @@ func (s *Service) update(
 		if err := plan(b); err != nil || len(b.Ops) == 0 {
 			return err
 		}
+		if op != opImport && s.sharing(account).Exposed {
+			if err := c.dir.planRevocations(b, account); err != nil {
+				return err
+			}
+		}
 		b.IfRevision([]byte(rowVersion), version)
 		b.Put([]byte(rowVersion), nil)
 		return nil

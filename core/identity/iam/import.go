@@ -14,17 +14,17 @@ import (
 // ImportAccount creates an account from the result of [Service.ExportAccount] in another region, or updates its
 // identities to match. The callback also may add to the same commit. No export can change another account. The error
 // has the kind Invalid for a malformed export, and Conflict if another account has one of its ids. An alias, an e-mail
-// address or a root user name that another account has is omitted.
+// address or a root user name that another account has is omitted. Credentials that were revoked here stay revoked.
 func (s *Service) ImportAccount(ctx context.Context, account string, export []byte, also func(*kv.Batch) error) error {
 	theirs, err := s.parseExport(account, export)
 	if err != nil {
 		return err
 	}
-	who := Principal{AccountID: account, UserID: account, ARN: "arn:aws:iam::" + account + ":root", Root: true}
-	audited := BeginServiceCall(ctx, &who, "iam:ImportAccount")
+	audited := beginImport(ctx, account)
 	var next identities
 	var changed int
-	err = s.update(ctx, account, "iam.ImportAccount", func(b *kv.Batch) error {
+	err = s.update(ctx, account, opImport, func(b *kv.Batch) error {
+		next.revoke(account, s.cache.dir.accounts[account].Revocations)
 		if err := s.cache.dir.planImport(b, account, next); err != nil {
 			return err
 		}
@@ -40,10 +40,23 @@ func (s *Service) ImportAccount(ctx context.Context, account string, export []by
 		}
 		return s.avoidTakenNames(ctx, account, next)
 	})
-	if err == nil && changed > 0 {
-		audited.End(map[string]any{"AccountId": account}, map[string]any{"ChangedRecords": changed}, nil)
+	if err == nil {
+		audited(changed)
 	}
 	return err
+}
+
+const opImport = "iam.ImportAccount"
+
+// beginImport returns the function that writes the audit record of an import.
+func beginImport(ctx context.Context, account string) func(changed int) {
+	who := Principal{AccountID: account, UserID: account, ARN: "arn:aws:iam::" + account + ":root", Root: true}
+	audited := BeginServiceCall(ctx, &who, "iam:ImportAccount")
+	return func(changed int) {
+		if changed > 0 {
+			audited.End(map[string]any{"AccountId": account}, map[string]any{"ChangedRecords": changed}, nil)
+		}
+	}
 }
 
 func conflictf(format string, args ...any) error { return errs.New(errs.Conflict, "", format, args...) }

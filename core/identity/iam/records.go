@@ -27,6 +27,7 @@ type accountRecord struct {
 	Passwords    *PasswordPolicy `msg:"p,omitempty"`
 	Reported     int64           `msg:"r,omitempty"` // when a credential report was last asked for
 	TokenVersion int             `msg:"v,omitempty"` // preferred STS session token version; 0 means 1
+	Revocations  string          `msg:"V,omitempty"` // of a shared account; see revocations.go
 }
 
 // entityRecord holds the fields common to the rows of all kinds of entities.

@@ -301,8 +301,8 @@ func (z Tag) Msgsize() (s int) {
 func (z *accountRecord) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(11)
-	var zb0001Mask uint16 /* 11 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if z.DisplayName == "" {
 		zb0001Len--
@@ -335,6 +335,10 @@ func (z *accountRecord) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.TokenVersion == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
+	}
+	if z.Revocations == "" {
+		zb0001Len--
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -397,6 +401,11 @@ func (z *accountRecord) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendInt(o, z.TokenVersion)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "V"
+			o = append(o, 0xa1, 0x56)
+			o = msgp.AppendString(o, z.Revocations)
 		}
 	}
 	return
@@ -501,6 +510,12 @@ func (z *accountRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "TokenVersion")
 				return
 			}
+		case "V":
+			z.Revocations, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Revocations")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -521,7 +536,7 @@ func (z *accountRecord) Msgsize() (s int) {
 	} else {
 		s += z.Passwords.Msgsize()
 	}
-	s += 2 + msgp.Int64Size + 2 + msgp.IntSize
+	s += 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Revocations)
 	return
 }
 

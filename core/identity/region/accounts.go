@@ -63,16 +63,16 @@ func (s *Service) Share(ctx context.Context, id string) error {
 		if p.Peer == nil {
 			return notPaired()
 		}
-		return planShare(tx, id)
+		return s.planShare(tx, id)
 	})
 }
 
-func planShare(tx table.Tx, id string) error {
+func (s *Service) planShare(tx table.Tx, id string) error {
 	// An account that is already shared stays as it is. Cut marks one left from an earlier pair.
 	if a, err := accounts.Load(tx, id); err != nil || a != nil && !a.Cut {
 		return err
 	}
-	return accounts.Put(tx, id, new(accountRecord))
+	return accounts.Put(tx, id, &accountRecord{Serial: s.nextSerial(0)})
 }
 
 // ReplicateAccount creates an account that the peer shares, and replicates it from then on. With replace, the account
@@ -90,7 +90,7 @@ func (s *Service) ReplicateAccount(ctx context.Context, id string, replace bool)
 	if err := check(ctx, id); err != nil {
 		return err
 	}
-	return s.pull(ctx, id, now)
+	return s.pull(ctx, id, now, false)
 }
 
 // Unshare stops sharing an account and lifts its guard (the protection of its retention locks and KMS keys). Each

@@ -13,6 +13,8 @@
 //   - The peer knows the access keys of those accounts. So they are guarded: IAM denies every request that would weaken
 //     their retention locks or KMS keys. The guard remains after unpairing, because the former peer still knows the
 //     access keys. Only this region's operator can lift it.
+//   - A home region that has gone back in time takes the identities of its replica, and no import revives a credential
+//     that this region has revoked.
 //   - [Service.Unpair], [Service.MakeHome] and [Service.Recover] need nothing from the peer.
 //
 // The package knows no buckets or snapshots.

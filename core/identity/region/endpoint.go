@@ -15,7 +15,6 @@ import (
 	"unicode"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
-	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
@@ -120,8 +119,8 @@ func (s *Service) call(ctx context.Context, to *Site, c call) (_ io.ReadCloser, 
 	if to == nil || c.account != "" && !s.currentState().shares(c.account) {
 		return nil, unavailable(errNotShared)
 	}
-	if err := incarnation.Paused(s.cfg.State.store); err != nil {
-		return nil, unavailable(err)
+	if err := s.checkOriginal(ctx, c.name); err != nil {
+		return nil, err
 	}
 	t := s.link.begin(ctx, c.account)
 	response, err := t.send(to, c)

@@ -30,14 +30,17 @@ type heartbeatResponse struct {
 
 type accountRequest struct {
 	ID         string
-	Identities bool // send the result of iam.Service.ExportAccount as the stream
+	Identities bool  // send the result of iam.Service.ExportAccount as the stream
+	Serial     int64 // of the caller's replica
 }
 
 // claim is one region's view of a shared account's ownership.
 type claim struct {
-	Home   bool
-	Epoch  uint32
-	Digest string // digest of the home's identities, as the region has them
+	Home        bool
+	Epoch       uint32
+	Digest      string // digest of the home's identities, as the region has them
+	Serial      int64  // see accountRecord
+	Revocations string // see iam.Service.Revocations
 }
 
 var (
@@ -65,7 +68,29 @@ func (s *Service) serveAccount(
 	if err != nil || !in.Identities {
 		return own, nil, err
 	}
-	return own, io.NopCloser(bytes.NewReader(identities)), nil
+	if own.Home {
+		err = s.recordExport(ctx, in, own)
+	} else { // the home has lost them
+		identities, _, err = s.cfg.IAM.ExportAccount(ctx, in.ID)
+	}
+	return own, io.NopCloser(bytes.NewReader(identities)), err
+}
+
+// recordExport gives changed identities a new serial number before they leave the home region. Only exports count, and
+// only once the replica is known not to be ahead. A counter of changes would let a restored home overtake its replica.
+func (s *Service) recordExport(ctx context.Context, in *accountRequest, own *claim) error {
+	if in.Serial > own.Serial {
+		return errs.New(errs.Conflict, "", "The home region has older identities, and is fetching the current ones.")
+	}
+	if s.currentState().accounts[in.ID].Digest == own.Digest {
+		return nil
+	}
+	return s.changeAccount(budget.For(ctx, "ImportAccount"), in.ID, func(a *accountRecord) {
+		if !a.Follows {
+			a.Digest, a.Serial = own.Digest, s.nextSerial(a.Serial)
+			own.Serial = a.Serial
+		}
+	})
 }
 
 func (s *Service) ownClaim(ctx context.Context, id string) (c *claim, identities []byte, err error) {
@@ -75,7 +100,8 @@ func (s *Service) ownClaim(ctx context.Context, id string) (c *claim, identities
 			`its home, and "aureole region follow" in the other region.`, s.cfg.Name)
 	}
 	a := now.accounts[id]
-	if c = (&claim{!a.Follows, uint32(a.Epoch), a.Digest}); c.Home {
+	c = &claim{Home: !a.Follows, Epoch: uint32(a.Epoch), Digest: a.Digest, Serial: a.Serial}
+	if c.Revocations, err = s.cfg.IAM.Revocations(id); err == nil && c.Home {
 		identities, c.Digest, err = s.cfg.IAM.ExportAccount(ctx, id)
 	}
 	return c, identities, err
@@ -147,6 +173,9 @@ func (s *Service) watch(ctx context.Context, seen *[3]kv.Index, add func(string)
 		return controller.Result{AgainAfter: heartbeatInterval}, nil
 	}
 	beat, err := s.heartbeat(ctx)
+	if last := s.witnessed.Load(); err == nil && last != nil && time.Since(*last) >= witnessInterval {
+		err = s.renewDeposit(ctx)
+	}
 	if err != nil {
 		// Recheck all accounts once the peer is back.
 		*seen = [3]kv.Index{}
@@ -162,7 +191,7 @@ func (s *Service) watch(ctx context.Context, seen *[3]kv.Index, add func(string)
 }
 
 // reconcile pulls the identities of an account from the peer if the peer is its home region, or wins when both claim to
-// be: the higher epoch wins, then the lower region name.
+// be: the higher epoch wins, then the lower region name. It also pulls them from a replica that is ahead.
 func (s *Service) reconcile(ctx context.Context, id string) error {
 	now := s.currentState()
 	if !now.shares(id) {
@@ -178,32 +207,44 @@ func (s *Service) reconcile(ctx context.Context, id string) error {
 	epoch := int64(theirs.Epoch)
 	current := theirs.Home && theirs.Digest == own.Digest && epoch == own.Epoch
 	yields := theirs.Home && (epoch > own.Epoch || epoch == own.Epoch && now.Peer.Name < s.cfg.Name)
+	switch {
+	// The peer follows a later state of this region, which may not even remember having become the home.
+	case !theirs.Home && theirs.Serial > own.Serial:
+		return s.pull(ctx, id, now, true)
 	// A replica pulls when it is out of date. A home region pulls only when the peer's claim wins.
-	if own.Follows && !current || !own.Follows && yields {
-		return s.pull(ctx, id, now)
+	case own.Follows && !current, !own.Follows && yields:
+		return s.pull(ctx, id, now, false)
+	case own.Follows:
+		return nil
 	}
-	return nil
+	return s.cfg.IAM.MergeRevocations(budget.For(ctx, "ImportAccount"), id, theirs.Revocations)
 }
 
 // pull makes an account a replica of the peer's, in one commit with its identities. It fails if the account's sharing
-// has changed since the snapshot before was taken.
-func (s *Service) pull(ctx context.Context, id string, before *snapshot) error {
-	theirs, stream, err := accountCall.Open(ctx, s, "", &accountRequest{ID: id, Identities: true})
+// has changed since the snapshot before was taken. With asHome, it recovers the identities from the replica instead.
+func (s *Service) pull(ctx context.Context, id string, before *snapshot, asHome bool) error {
+	old, request := before.accounts[id], &accountRequest{ID: id, Identities: true}
+	if old.Follows {
+		request.Serial = old.Serial
+	}
+	theirs, stream, err := accountCall.Open(ctx, s, "", request)
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
-	if !theirs.Home {
+	if theirs.Home && asHome {
+		return errChanged
+	} else if !theirs.Home && !asHome {
 		return errs.New(errs.Conflict, "", `Neither region is the home. Run "aureole region home" in one of them.`)
 	}
 	identities, err := io.ReadAll(stream)
 	if err != nil {
 		return fmt.Errorf("reading its identities: %w", err)
 	}
-	old := before.accounts[id]
-	row, err := accounts.Encode(&accountRecord{
-		Follows: true, Epoch: int64(theirs.Epoch), Digest: errs.Clip(theirs.Digest), LiftedUntil: old.LiftedUntil,
-	})
+	next := old
+	next.Follows, next.Cut, next.Epoch = !asHome, false, int64(theirs.Epoch)
+	next.Digest, next.Serial = errs.Clip(theirs.Digest), theirs.Serial
+	row, err := accounts.Encode(&next)
 	if err != nil {
 		return err
 	}
@@ -221,6 +262,10 @@ func (s *Service) pull(ctx context.Context, id string, before *snapshot) error {
 	})
 	if err != nil {
 		return err
+	}
+	if asHome {
+		s.cfg.Logger.Warn("replaced an account's outdated identities with those of the paired region; "+
+			"repeat any IAM changes that were made here since the restore", "account", id)
 	}
 	return s.cfg.State.CatchUp(ctx)
 }

@@ -219,7 +219,7 @@ func (s *Service) servePair(ctx context.Context, _ string, in *token, _ io.Reade
 			return errs.New(errs.Invalid, "", "The token has expired, was used, or was replaced by a newer token.")
 		}
 		for _, id := range p.Invitation.Accounts {
-			if err := planShare(tx, id); err != nil {
+			if err := s.planShare(tx, id); err != nil {
 				return err
 			}
 		}

@@ -87,6 +87,8 @@ func (s *Service) admit(w http.ResponseWriter, r *http.Request) {
 		refuse(w, "the pair was cut")
 	case incarnation.Paused(s.cfg.State.store) != nil:
 		refuse(w, "the region is an unconfirmed copy; see aureole status there")
+	case s.checkOriginal(r.Context(), r.URL.Path[len(protocol):]) != nil:
+		refuse(w, "the region cannot call back to check that it is not a copy; see aureole region status there")
 	case h.control:
 		s.perform(w, r, h, "")
 	case !now.shares(account):

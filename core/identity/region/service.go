@@ -6,10 +6,13 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
@@ -39,16 +42,22 @@ type Service struct {
 	link     *link
 	handlers map[string]handler
 	exports  *semaphore.Weighted
+	deposits *rate.Limiter // the peer must not cause commits in a tight loop
+
+	witnessed atomic.Pointer[time.Time] // the last success of renewDeposit; nil after a start
+	mu        sync.Mutex
+	renewing  *renewal
 }
 
 // NewService returns a Service. The caller must run [Service.Run], and [Service.Serve] if the node has a listener.
 func NewService(c Config) *Service {
 	s := &Service{
 		cfg: c, link: newLink(c.State, c.IAM.Sealer(), c.Network), handlers: map[string]handler{},
-		exports: semaphore.NewWeighted(maxExports),
+		exports: semaphore.NewWeighted(maxExports), deposits: rate.NewLimiter(10, 32),
 	}
 	pairCall.Handle(s, s.servePair)
 	heartbeatCall.Handle(s, s.serveHeartbeat)
+	witnessCall.Handle(s, s.serveWitness)
 	accountCall.Handle(s, s.serveAccount)
 	return s
 }

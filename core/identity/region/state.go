@@ -31,6 +31,8 @@ type pairRecord struct {
 	Peer       *Site       // nil unless paired
 	Invitation *invitation // the outstanding pairing token, if any
 	Limit      int64       // bytes a second; 0 means no limit
+	Run        string      // see Service.History
+	Confirmed  int64       // see Service.History
 
 	revision kv.Index
 }
@@ -40,7 +42,8 @@ type accountRecord struct {
 	Follows     bool      // the peer is the account's home region
 	Cut         bool      // unpaired; the account remains guarded (see iam.Sharing)
 	Epoch       int64     // incremented when the home region changes; the higher epoch wins
-	Digest      string    // digest of the identities that were last taken from the home
+	Digest      string    // digest of the identities that were last replicated
+	Serial      int64     // grows with each new Digest; a home with a lower one than its replica has gone back
 	LiftedUntil time.Time // the guard is suspended until this time
 
 	revision kv.Index
@@ -54,13 +57,15 @@ var (
 		Prefix: rowPrefix + "p", Secrets: func(p *pairRecord) []*[]byte { return []*[]byte{&p.Sealed} },
 		NoAuthority: true,
 	}
-	accounts = table.Table[accountRecord]{Prefix: rowPrefix + "a", NoAuthority: true}
+	accounts  = table.Table[accountRecord]{Prefix: rowPrefix + "a", NoAuthority: true}
+	witnesses = table.Table[witnessRecord]{Prefix: rowPrefix + "w", NoAuthority: true}
 )
 
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
-	return table.Join(pairs.Declaration(), accounts.Declaration(), table.Declaration{
-		Families: append(controlstore.Unowned(pairs.Prefix), controlstore.Uncounted(accounts.Prefix)...),
+	return table.Join(pairs.Declaration(), accounts.Declaration(), witnesses.Declaration(), table.Declaration{
+		Families: append(controlstore.Unowned(pairs.Prefix, witnesses.Prefix),
+			controlstore.Uncounted(accounts.Prefix)...),
 	})
 }
 
@@ -115,7 +120,7 @@ func (s *State) apply(ev kv.Event) {
 	var next *snapshot
 	// changes reports whether a row is this package's, and copies the snapshot at the first such row.
 	changes := func(key []byte) bool {
-		own := len(key) > len(rowPrefix) && string(key[:len(rowPrefix)]) == rowPrefix
+		own := len(key) > len(rowPrefix) && string(key[:len(rowPrefix)]) == rowPrefix && string(key) != witnesses.Prefix
 		if own && next == nil {
 			old := s.now()
 			next = &snapshot{old.pairRecord, maps.Clone(old.accounts), ev.Index}
@@ -149,6 +154,9 @@ func (s *snapshot) put(key string, value []byte, revision kv.Index) error {
 			s.accounts[id] = *a
 		}
 		return err
+	}
+	if key != pairs.Prefix {
+		return nil
 	}
 	p, err := pairs.Decode(value)
 	if err == nil {

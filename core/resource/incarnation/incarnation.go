@@ -18,6 +18,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -36,6 +37,7 @@ type state struct {
 	// Vouchers are the nodes that may still show that only a part of the cluster was copied; see MarkCloned.
 	Vouchers  []string          `json:"vouchers,omitempty"`
 	Witnesses map[string]tokens `json:"witnesses,omitempty"`
+	Confirmed int64             `json:"confirmed,omitempty"` // see ConfirmedAt
 }
 
 func (s *state) err() error {
@@ -102,6 +104,21 @@ func MarkRestored(ctx context.Context, store kv.Store) error {
 	return update(ctx, store, func(s *state) { s.Reason, s.Vouchers = "it was restored from a backup", nil })
 }
 
+// MarkSuperseded makes the region an unconfirmed copy, because another system has seen a later state of it.
+func MarkSuperseded(ctx context.Context, store kv.Store, evidence string) error {
+	return update(ctx, store, func(s *state) { s.Reason, s.Vouchers = evidence, nil })
+}
+
+// ConfirmedAt returns the Unix time in nanoseconds at which the region was last confirmed, or 0 if it never was a copy.
+// The error is that of [Check].
+func ConfirmedAt(ctx context.Context, store kv.Store) (int64, error) {
+	s, _, err := load(ctx, store)
+	if err != nil {
+		return 0, err
+	}
+	return s.Confirmed, s.err()
+}
+
 // Confirm records the operator's statement that this region is the original, and reports whether it was unconfirmed.
 // The region then takes over its witnesses, so that any other copy that uses them becomes unconfirmed.
 func Confirm(ctx context.Context, store kv.Store) (changed bool, _ error) {
@@ -110,7 +127,7 @@ func Confirm(ctx context.Context, store kv.Store) (changed bool, _ error) {
 		if !changed {
 			return
 		}
-		s.Reason, s.Vouchers = "", nil
+		s.Reason, s.Vouchers, s.Confirmed = "", nil, time.Now().UnixNano()
 		for name := range s.Witnesses {
 			s.Witnesses[name] = tokens{TakeOver: true}
 		}

@@ -30,6 +30,12 @@ func (p Peer) Send(
 	return r, err
 }
 
+// History implements replication.Peer.
+func (p Peer) History() (h replication.History) {
+	h.Incarnation, h.Run, h.Restored = p.Service.History()
+	return h
+}
+
 // DeliverTo passes replication requests (offers) from the paired region to w.
 func (p Peer) DeliverTo(w *replication.Worker) {
 	offers().Handle(p.Service, func(

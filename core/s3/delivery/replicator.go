@@ -20,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/aureole-cloud/aureole/core/base/checksum"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/replication"
@@ -125,11 +126,12 @@ func (r *Replicator) PutReplica(
 		return "", err
 	}
 	options.Internal.ReplicationStatus = at.replicaStatus()
+	sum := addChecksum(o, options.UserMetadata)
 	var stored minio.UploadInfo
 	body := r.limit(ctx, to.Name, at.bandwidth, o.Body)
 	switch {
 	case len(o.Parts) > 0:
-		stored, err = putParts(ctx, at, body, o.Parts, options)
+		stored, err = putParts(ctx, at, body, o.Parts, sum, options)
 	case o.Size > object.MaxPutSize:
 		options.PartSize, options.SendContentMd5 = uint64(max(partSize, o.Size/object.MaxParts+1)), true
 		stored, err = at.client.PutObject(ctx, at.bucket, at.key, body, o.Size, options)
@@ -173,6 +175,8 @@ func putOptions(o *replication.Replica) (_ minio.PutObjectOptions, err error) {
 		return options, fmt.Errorf("%w: a header of the object has a control character", replication.ErrRefused)
 	case o.Encryption.DualLayer:
 		return options, fmt.Errorf("%w: DSSE-KMS is not supported for external targets", replication.ErrRefused)
+	case o.Encryption.S3:
+		options.ServerSideEncryption = encrypt.NewSSE()
 	case o.Encryption.KMS:
 		if options.ServerSideEncryption, err = encrypt.NewSSEKMS(o.Encryption.KeyID, nil); err != nil {
 			return options, fmt.Errorf("%w: %w", replication.ErrRefused, err)
@@ -187,7 +191,8 @@ func putOptions(o *replication.Replica) (_ minio.PutObjectOptions, err error) {
 // putParts uploads an object with the part sizes of the original. So the replica has the ETag of the original, unless
 // one of the two is encrypted with a KMS key.
 func putParts(
-	ctx context.Context, at location, body io.Reader, originals []replication.Part, options minio.PutObjectOptions,
+	ctx context.Context, at location, body io.Reader, originals []replication.Part, sum checksum.Value,
+	options minio.PutObjectOptions,
 ) (stored minio.UploadInfo, err error) {
 	c := minio.Core{Client: at.client}
 	id, err := c.NewMultipartUpload(ctx, at.bucket, at.key, options)
@@ -203,14 +208,21 @@ func putParts(
 	}()
 	parts := make([]minio.CompletePart, len(originals))
 	for i, o := range originals {
+		header := addPartChecksum(&parts[i], o, sum.Algorithm)
 		p, err := c.PutObjectPart(ctx, at.bucket, at.key, id, i+1, io.LimitReader(body, o.Size), o.Size,
-			minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(o.MD5)})
+			minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(o.MD5), CustomHeader: header})
 		if err != nil {
 			return stored, err
 		}
-		parts[i] = minio.CompletePart{PartNumber: i + 1, ETag: p.ETag}
+		parts[i].PartNumber, parts[i].ETag = i+1, p.ETag
 	}
-	return c.CompleteMultipartUpload(ctx, at.bucket, at.key, id, parts, minio.PutObjectOptions{})
+	var whole minio.PutObjectOptions
+	if !sum.IsZero() && sum.Type != checksum.Composite {
+		whole.UserMetadata = map[string]string{
+			sum.Algorithm.Header(): sum.String(), "x-amz-checksum-type": sum.Type.String(),
+		}
+	}
+	return c.CompleteMultipartUpload(ctx, at.bucket, at.key, id, parts, whole)
 }
 
 // TagReplica replaces the tags of a replica.
@@ -286,9 +298,6 @@ func (r *Replicator) AnnotateReplica(
 
 // annotationRefusal returns the error for a response to a request about annotations.
 func annotationRefusal(status int, body []byte) error {
-	if status == http.StatusNotImplemented {
-		return fmt.Errorf("%w: %s", replication.ErrRefused, body)
-	}
 	return refusal(minio.ErrorResponse{StatusCode: status, Code: http.StatusText(status), Message: string(body)})
 }
 
@@ -318,7 +327,7 @@ func refusal(err error) error {
 			response.Code == "SlowDown", response.Code == "RequestTimeTooSkewed":
 		case response.Code == "InvalidAccessKeyId", response.Code == "SignatureDoesNotMatch":
 			return &errs.E{Kind: errs.Unavailable, Msg: "The target does not accept its access key.", Err: err}
-		case s >= 400 && s < 500:
+		case s >= 400 && s < 500, s == http.StatusNotImplemented: // MinIO without a KMS refuses SSE-S3 with 501
 			return fmt.Errorf("%w: %s: %s", replication.ErrRefused, response.Code, response.Message)
 		}
 	}

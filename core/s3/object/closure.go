@@ -32,7 +32,7 @@ func (ct *catalog) paused(ctx context.Context, q outbox.Queue) bool {
 	}
 	b, _ := ct.bucketByID(ctx, q.Bucket) // the delivery hits the same error and reports it
 	work := notificationWork
-	if q.Kind == outbox.Replicate {
+	if q.Kind != outbox.Notify {
 		work = replicationWork
 	}
 	return b != nil && (pauses.Paused(b.Owner.AccountID) || pauses.Suspended(b.Owner.AccountID, work+b.Name))

@@ -290,6 +290,7 @@ func (tx *keyTx) insert(r, old *record) error {
 		// The alias maps the source's version ID to the internal one.
 		tx.batch.Put(rows.AliasKey(tx.b.ID, tx.key, r.Import.ID), r.ID[:])
 	}
+	tx.noteUnqueued(r)
 	tx.count(r, 1)
 	return nil
 }

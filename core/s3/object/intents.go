@@ -201,7 +201,7 @@ func (s *BucketService) purgeShard(ctx context.Context, shard kv.Shard, id rows.
 	}
 	var b kv.Batch
 	for _, fam := range [...]byte{
-		rows.FamUpload, rows.FamPart, rows.FamEpoch, rows.FamDone, rows.FamCounter, rows.FamAlias,
+		rows.FamUpload, rows.FamPart, rows.FamEpoch, rows.FamDone, rows.FamCounter, rows.FamAlias, rows.FamRecovery,
 	} {
 		p := rows.BucketPrefix(fam, id)
 		b.DeleteRange(p, keys.PrefixEnd(p))

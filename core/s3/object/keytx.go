@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/s3/object/outbox"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/core/s3/object/storageclass"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -54,6 +55,9 @@ type keyTx struct {
 	markerCause eventCause // cause to report if a delete marker is created
 	enqueued    int        // number of outbox rows in the batch
 
+	ordered  []outbox.Entry // entries that the commit adds at the end of their queues
+	unqueued bool           // see rows.CntUnqueued
+
 	replicaMarker bool // a delete marker that is created is a replica
 
 	lifecycleActions []LifecycleAction // the lifecycle actions taken, collected if the bucket has access logging
@@ -96,6 +100,12 @@ func (tx *keyTx) commit() error {
 	// Add any storage tiering work that the batch's changes call for.
 	if err := tx.writer.bodies.cold.Enqueue(tx.ctx, &tx.batch, tx.b.ID, tx.key); err != nil {
 		return err
+	}
+	if err := tx.enqueueOrdered(); err != nil {
+		return err
+	}
+	if tx.unqueued {
+		tx.batch.Add(tx.b.counter(rows.CntUnqueued), 1)
 	}
 	tx.addCounters()
 	done, err := tx.writer.quotas.reserve(tx.ctx, tx.b, &tx.batch, growth{

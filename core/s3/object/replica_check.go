@@ -42,9 +42,12 @@ func checkOffer(o *replication.Offer) error {
 	case !valid, badACL != nil, class != r.Class, created <= 0, d.LockUntil < 0, in.ID == rows.NullVersion,
 		r.Is(rows.FlagNull) && in.ID != r.ID.String(), r.Is(rows.FlagMultipart) && (in.Marker || r.Parts == 0):
 		return invalidArgument("The description of the version is not valid.")
-	case max(created, d.TagsChanged, d.ACLChanged, d.HoldChanged) > latest.UnixNano(), r.Modified > latest.UnixMilli():
+	case max(created, d.TagsChanged, d.ACLChanged, d.HoldChanged) > latest.UnixNano():
 		// Later writes would be ordered after that time. The source retries.
 		return errs.New(errs.Conflict, "", "The version is from the future: the clocks of the regions differ.")
+	}
+	if r.Modified > now.Add(maxClockSkew).UnixMilli() { // the source's clock was wrong; see rows.OrderTime
+		o.Record.Modified = now.UnixMilli()
 	}
 	switch o.Step {
 	case replication.StepCompare, replication.StepUpdate, replication.StepPrepare:

@@ -39,7 +39,7 @@ func TestReplicationKeepsEncryption(t *testing.T) {
 		}{
 			"plain": {object.Encryption{}, object.EncryptNone, object.EncryptKMSTwice, "", replication.Encryption{}},
 			"sealed": {object.Encryption{Method: object.EncryptS3}, object.EncryptS3, object.EncryptS3, "",
-				replication.Encryption{}},
+				replication.Encryption{S3: true}},
 			"kms": {object.Encryption{Method: object.EncryptKMS, KeyID: other.ARN}, object.EncryptKMS,
 				object.EncryptKMS, k.ARN,
 				replication.Encryption{KMS: true, KeyID: "alias/replicas"}},

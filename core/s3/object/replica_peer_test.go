@@ -31,6 +31,10 @@ func (directPeer) PeerOf(context.Context, string) (string, error) { return "far"
 
 func (directPeer) Guarded(context.Context, string) (bool, error) { return true, nil }
 
+func (directPeer) SharedAccounts() []string { return nil } // so that no comparison runs by itself
+
+func (directPeer) History() replication.History { return replication.History{} }
+
 func (p directPeer) Send(
 	ctx context.Context, account string, o *replication.Offer, body io.Reader,
 ) (*replication.Receipt, error) {

@@ -132,7 +132,17 @@ func (s *replicaStore) Enqueue(
 		if what.Body {
 			entry = rows.Outbox{Event: uint8(bucketconfig.EventPut), Size: r.Size}
 		}
-		tx.enqueueReplica(r, &r.Detail, rule, entry)
+		if rule.Peer && (what.Body || slices.Contains(r.Detail.RefusedBy, destination)) {
+			if queued, err := tx.isQueued(r, destination); queued || err != nil {
+				return cmp.Or(err, errNoChange)
+			}
+			// The version returns to its place in the bucket's history, ahead of the deletions that wait for it.
+			r.Detail.Ordered = r.Detail.Ordered || what.Replaces || v.Marker
+			tx.track(r, &r.Detail, rule, &entry).EnqueueAt(&tx.batch, r.ID.Time(), &entry)
+			tx.enqueued++
+		} else {
+			tx.enqueueReplica(r, &r.Detail, rule, entry)
+		}
 		if what.Body && rule.Remote && tx.cur.ID != r.ID && v.Latest { // the upload would hide a newer version
 			tx.enqueueCurrent(in, destination)
 		}
@@ -204,13 +214,16 @@ func (tx *keyTx) recordResult(r *record, e *outbox.Entry, result replication.Res
 	if result.Refusal == "" {
 		tx.forgetRefusals(r, e.Receiver)
 	} else {
-		if !slices.Contains(d.RefusedBy, e.Receiver) {
+		again := slices.Contains(d.RefusedBy, e.Receiver)
+		if !again {
 			tx.forgetRefusals(r, "") // drop obsolete destinations, to bound the list
 			d.RefusedBy = append(d.RefusedBy, e.Receiver)
 		}
 		failure := e.Outbox
 		failure.Refusal = result.Refusal
-		tx.batch.Put(tx.failureKey(r, e.Receiver), rows.Encode(&failure))
+		if !again || replication.AddsVersion(&failure) { // a failed change must not hide that the data is missing
+			tx.batch.Put(tx.failureKey(r, e.Receiver), rows.Encode(&failure))
+		}
 		tx.emit(eventCause{bucketconfig.EventReplicationFailed, nil}, r)
 	}
 	if result.Refusal == "" && result.TargetVersion != "" {
@@ -257,7 +270,7 @@ func (tx *keyTx) forgetRefusals(r *record, destination string) {
 }
 
 func (tx *keyTx) failureKey(r *record, destination string) []byte {
-	return outbox.Queue{Bucket: tx.b.ID, Kind: outbox.Replicate, Receiver: destination}.FailureKey(tx.key, r.ID)
+	return queueOf(tx.b.ID, destination).FailureKey(tx.key, r.ID)
 }
 
 // Survey implements replication.Objects.

@@ -133,8 +133,10 @@ func (s *replicaStore) Open(
 	f, method := src.f, EncryptionMethod(src.f.Detail.Enc)
 	r := &replication.Replica{
 		Key: v.Key, Body: src.body, Size: src.length, Headers: f.Detail.Headers, Metadata: map[string]string{},
-		StorageClass: storageclass.Name(f.Class), MD5: f.MD5[:],
-		Encryption: replication.Encryption{KMS: method.usesKMS(), DualLayer: method == EncryptKMSTwice},
+		StorageClass: storageclass.Name(f.Class), MD5: f.MD5[:], Sums: f.Sums,
+		Encryption: replication.Encryption{
+			S3: method == EncryptS3, KMS: method.usesKMS(), DualLayer: method == EncryptKMSTwice,
+		},
 	}
 	for _, m := range metadataOf(&f.Detail) {
 		r.Metadata[m.Name] = m.Value

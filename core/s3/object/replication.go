@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
@@ -90,8 +91,26 @@ func (tx *keyTx) replicate(r *record) {
 		return
 	}
 	r.Detail.Replication, r.Detail.ReplicationLeft = 0, 0
-	for _, rule := range tx.replicationRules(r) {
+	rules := tx.replicationRules(r)
+	r.Detail.Ordered = len(rules) > 0 && (tx.cur != nil || r.Is(rows.FlagMarker))
+	for _, rule := range rules {
 		tx.enqueueReplica(r, &r.Detail, rule, rows.Outbox{Event: uint8(r.cause.event), Size: r.Size})
+	}
+	tx.noteUnqueued(r)
+}
+
+// noteUnqueued stops the recovery point until the next comparison, if a rule selects r for the paired region and r was
+// not queued. That happens to imported and restored versions, with some kinds of encryption, and with later tags.
+func (tx *keyTx) noteUnqueued(r *record) {
+	conf := tx.b.settings.replicate
+	if conf == nil || r.isReplica() {
+		return
+	}
+	v, untracked := r.toVersion(tx.key), ReplicationStatus(r.Detail.Replication) == ReplicationNone
+	for i := range conf.Rules {
+		if rule := &conf.Rules[i]; rule.Peer && (untracked || !rule.SupportsEncryption(&v)) && rule.Covers(&v) {
+			tx.unqueued = true
+		}
 	}
 }
 
@@ -113,9 +132,10 @@ func (tx *keyTx) replicateRemoval(r *record) {
 // that attribute, or is nil for a retention change. The timestamp advances even if the other region's clock is ahead.
 func (tx *keyTx) replicateChange(r *record, changed *int64) {
 	if changed != nil {
-		*changed = max(tx.now.Latest.UnixNano(), *changed+1)
+		*changed = max(rows.OrderTime(tx.now).UnixNano(), *changed+1)
 	}
 	if ReplicationStatus(r.Detail.Replication) == ReplicationNone {
+		tx.noteUnqueued(r)
 		return
 	}
 	for _, rule := range tx.replicationRules(r) {
@@ -149,12 +169,40 @@ func annotationEntry(name string, a *annotation) rows.Outbox {
 // enqueueReplica adds an entry for r to the queue of a rule's destination. d holds the replication status of r, or of
 // its annotation. The caller writes the row of d.
 func (tx *keyTx) enqueueReplica(r *record, d *rows.Detail, rule *bucketconfig.ReplicationRule, entry rows.Outbox) {
-	entry.Key, entry.ID, entry.Time, entry.Rule = tx.key, r.ID[:], tx.now.Latest.UnixMilli(), rule.ID
-	tx.enqueue(outbox.Replicate, rule.Destination(), &entry)
+	if q := tx.track(r, d, rule, &entry); q.Kind == outbox.Ordered {
+		tx.ordered = append(tx.ordered, outbox.Entry{Queue: q, Outbox: entry})
+	} else {
+		tx.enqueue(q.Kind, q.Receiver, &entry)
+	}
+}
+
+// enqueueOrdered adds the entries of tx.ordered to the batch.
+func (tx *keyTx) enqueueOrdered() error {
+	for i := range tx.ordered {
+		e := &tx.ordered[i]
+		end, err := tx.writer.outbox.End(tx.ctx, tx.shard(), e.Queue)
+		if err != nil {
+			return err
+		}
+		e.EnqueueAt(&tx.batch, end.Add(time.Duration(i)), &e.Outbox)
+		tx.enqueued++
+	}
+	return nil
+}
+
+// track completes an entry for r, counts it in d, and returns its queue.
+func (tx *keyTx) track(r *record, d *rows.Detail, rule *bucketconfig.ReplicationRule, entry *rows.Outbox) outbox.Queue {
+	entry.Key, entry.ID, entry.Time, entry.Rule = tx.key, r.ID[:], rows.OrderTime(tx.now).UnixMilli(), rule.ID
+	q := queueOf(tx.b.ID, rule.Destination())
+	// The changes of a version stay behind that version.
+	if rule.Peer && r.Detail.Ordered && (replication.AddsVersion(entry) || r.Detail.ReplicationLeft > 0) {
+		q.Kind = outbox.Ordered
+	}
 	d.ReplicationLeft++
 	if ReplicationStatus(d.Replication) != ReplicationReplica {
 		d.Replication = uint8(ReplicationPending)
 	}
+	return q
 }
 
 // endReplication updates the replication status in d after one of its outbox entries has been processed. failed

@@ -98,6 +98,9 @@ func Open(ctx context.Context, cfg Config) (*Service, error) {
 	}
 	if cfg.Workers {
 		s.done.Go(func() { s.outboxWorker.Run(ctx) })
+		s.done.Go(func() {
+			kv.Coordinate(ctx, s.kv, func(ctx context.Context) { s.Replication.Run(ctx, cfg.Controllers) })
+		})
 		s.done.Go(func() { s.Lifecycle.Run(ctx) })
 		s.done.Go(func() { s.Cold.Run(ctx) })
 	}
@@ -156,6 +159,7 @@ func (s *Service) connectWorkers(cfg *Config, shards *rows.ShardMap) *replicatio
 	s.Replication = &ReplicationService{replicator, replicas}
 	s.outboxWorker = outbox.NewWorker(s.outbox, outbox.WorkerConfig{
 		Handlers: map[outbox.Kind]outbox.Handler{outbox.Notify: s.notifier, outbox.Replicate: replicator},
+		Ordered:  replicator,
 		Owner:    coldStore{s.writer}.Owner,
 		Paused:   s.catalog.paused,
 		Logger:   cfg.Logger, Controllers: cfg.Controllers,

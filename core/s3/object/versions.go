@@ -3,6 +3,7 @@ package object
 import (
 	"bytes"
 	"errors"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
@@ -29,8 +30,8 @@ func (tx *keyTx) assignVersionID(r *record, id rows.VersionID) {
 	if tx.cur != nil {
 		after = tx.cur.ID
 	}
-	if !after.Before(id) {
-		id = rows.NewVersionID(tx.now.Latest, after)
+	if now := rows.OrderTime(tx.now); !after.Before(id) || id.Time().After(now.Add(time.Minute)) {
+		id = rows.NewVersionID(now, after)
 	}
 	r.ID, tx.newVersion = id, id
 	r.Modified = max(tx.now.Latest.UnixMilli(), after.Time().UnixMilli())

@@ -45,8 +45,8 @@ const bucketARN = "arn:aws:s3:::"
 // Destination returns the name of the rule's bucket.
 func (r *ReplicationRule) Destination() string { return strings.TrimPrefix(r.Bucket, bucketARN) }
 
-// covers reports whether the rule applies to a version.
-func (r *ReplicationRule) covers(v *Version) bool {
+// Covers reports whether the rule applies to a version.
+func (r *ReplicationRule) Covers(v *Version) bool {
 	// Without an explicit setting, only rules in the old form (no Filter) replicate delete markers.
 	if v.Marker && (r.Markers == nil && r.Filter != nil || r.Markers != nil && !*r.Markers) {
 		return false
@@ -135,7 +135,7 @@ func (r *Replication) RuleFor(destination string, v Version) *ReplicationRule {
 	var best *ReplicationRule
 	for i := range r.Rules {
 		rule := &r.Rules[i]
-		if rule.Destination() == destination && rule.covers(&v) && (best == nil || rule.rank() > best.rank()) {
+		if rule.Destination() == destination && rule.Covers(&v) && (best == nil || rule.rank() > best.rank()) {
 			best = rule
 		}
 	}
@@ -153,7 +153,7 @@ func (r *ReplicationRule) rank() int {
 func (r *Replication) RulesFor(v Version) []*ReplicationRule {
 	var out []*ReplicationRule
 	for i := range r.Rules {
-		if rule := &r.Rules[i]; rule.covers(&v) && rule.SupportsEncryption(&v) &&
+		if rule := &r.Rules[i]; rule.Covers(&v) && rule.SupportsEncryption(&v) &&
 			r.RuleFor(rule.Destination(), v) == rule {
 			out = append(out, rule)
 		}

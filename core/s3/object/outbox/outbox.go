@@ -2,8 +2,8 @@
 //
 // It guarantees that the work is done at least once, because an entry is written in the commit that causes it and is
 // deleted after the work. Each receiver of each bucket has its own queue. Notifications are processed in the order of
-// their queue; replicas in the order of each key, with keys in parallel. A receiver that does not respond delays no
-// other queue.
+// their queue; replicas in the order of each key, with keys in parallel, unless they are [Ordered]. A receiver that
+// does not respond delays no other queue.
 //
 // It needs the index shards, and a [Handler] for each kind of queue. It must not depend on what an entry means.
 package outbox
@@ -14,7 +14,6 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
@@ -29,6 +28,7 @@ type Kind string
 const (
 	Notify    Kind = "n" // the receiver is the ID of a notification target
 	Replicate Kind = "r" // the receiver is the name of a destination
+	Ordered   Kind = "o" // like Replicate, for entries that must not overtake earlier ones
 )
 
 // While the outbox has maxEntries, further notifications are discarded for the queues that have maxBacklog entries in
@@ -69,7 +69,7 @@ func (o *Outbox) Enqueue(batch *kv.Batch, q Queue, r *rows.Outbox) bool {
 		return false
 	}
 	id := o.NextID(rows.VersionID{})
-	batch.Put(keys.AppendBytesFixed(q.prefix(rows.FamOutbox), id[:]), rows.Encode(r))
+	batch.Put(q.row(id), rows.Encode(r))
 	return true
 }
 
@@ -81,7 +81,7 @@ func (o *Outbox) NextID(after rows.VersionID) rows.VersionID {
 	if bytes.Compare(o.last[:], after[:]) > 0 {
 		after = o.last
 	}
-	o.last = rows.NewVersionID(time.Now(), after)
+	o.last = rows.NewVersionID(rows.OrderTime(kv.TimeOf(o.store)), after)
 	return o.last
 }
 
@@ -91,6 +91,10 @@ func (o *Outbox) Committed(n int) {
 		return
 	}
 	o.waiting.Add(int64(n))
+	o.wakeWorker()
+}
+
+func (o *Outbox) wakeWorker() {
 	select {
 	case o.wake <- struct{}{}:
 	default:

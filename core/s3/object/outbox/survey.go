@@ -37,7 +37,7 @@ func (o *Outbox) Survey(ctx context.Context, s Survey) error {
 		}
 		var queues []shardQueue
 		if err := o.eachQueue(ctx, s.Shards, bounds, func(q shardQueue) {
-			if q.Kind == Replicate {
+			if q.Kind != Notify {
 				queues = append(queues, q)
 			}
 		}); err != nil {
@@ -80,9 +80,13 @@ func (o *Outbox) eachQueue(ctx context.Context, shards []kv.Shard, bounds kv.Sca
 
 // scan passes the entries of a queue to visit, in order, until visit returns false. See kv.ScanOptions for expect.
 func (o *Outbox) scan(ctx context.Context, q shardQueue, family byte, expect int, visit func(*Entry) bool) error {
+	prefix := q.prefix(family)
+	return o.scanRange(ctx, q, kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix), Expect: expect}, visit)
+}
+
+func (o *Outbox) scanRange(ctx context.Context, q shardQueue, bounds kv.ScanOptions, visit func(*Entry) bool) error {
 	return kv.Read(ctx, o.store, q.shard, func(view kv.View) (err error) {
-		prefix := q.prefix(family)
-		it := view.Scan(kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix), Expect: expect})
+		it := view.Scan(bounds)
 		var e Entry
 		for ok := it.First(); ok; ok = it.Next() {
 			e = Entry{Queue: q.Queue, Row: bytes.Clone(it.Key())}

@@ -47,6 +47,7 @@ type Handler interface {
 // WorkerConfig configures a Worker.
 type WorkerConfig struct {
 	Handlers map[Kind]Handler
+	Ordered  OrderedHandler
 	// Owner returns the account of a bucket, or "" if the bucket no longer exists.
 	Owner func(context.Context, rows.BucketID) (string, error)
 	// Paused reports whether the entries of a queue are to wait. It may be nil.
@@ -85,7 +86,7 @@ func (q shardQueue) String() string {
 
 // job returns the name under which the status and the metrics show the queue.
 func (q Queue) job() string {
-	if q.Kind == Replicate {
+	if q.Kind != Notify {
 		return "replication"
 	}
 	return "outbox"
@@ -149,7 +150,7 @@ func (w *Worker) recount(ctx context.Context, _ controller.Singleton) (_ control
 // findQueues adds the queues that have entries, after each local commit of entries and at intervals.
 func (w *Worker) findQueues(ctx context.Context, c, replicas *controller.Controller[shardQueue]) {
 	add := func(q shardQueue) {
-		if q.Kind == Replicate {
+		if q.Kind != Notify {
 			replicas.Add(q)
 		} else {
 			c.Add(q)
@@ -233,6 +234,9 @@ func (w *Worker) reconcile(ctx context.Context, q shardQueue) (result controller
 		deliver = w.deliverByKey
 	}
 	progress, err := deliver(ctx, q)
+	if progress && q.Kind == Replicate {
+		w.outbox.wakeWorker() // ordered entries may have waited for these
+	}
 	if err == nil && controller.Throttled(ctx) {
 		return controller.Result{AgainAfter: time.Nanosecond}, nil
 	}
@@ -253,8 +257,12 @@ func (w *Worker) paused(ctx context.Context, q shardQueue) bool {
 
 // deliverInOrder processes a queue up to its first failure.
 func (w *Worker) deliverInOrder(ctx context.Context, q shardQueue) (progress bool, _ error) {
+	deliver := w.deliverBatch
+	if q.Kind == Ordered {
+		deliver = w.deliverOrdered
+	}
 	for ; ctx.Err() == nil && !w.paused(ctx, q) && !controller.Throttled(ctx); progress = true {
-		if n, err := w.deliverBatch(ctx, q); n == 0 || err != nil {
+		if n, err := deliver(ctx, q); n == 0 || err != nil {
 			return progress || n > 0, err
 		}
 	}

@@ -30,6 +30,7 @@ func flowOf(b *Bucket, e *outbox.Entry) Flow {
 type Backlog struct {
 	Flow
 	Counts
+	ToPeer  bool   `json:"toPeer,omitempty"`  // the destination is in the paired region
 	Delay   string `json:"delay,omitempty"`   // last delivery error, if this node is the sender
 	Refusal string `json:"refusal,omitempty"` // why one of the versions has failed
 }
@@ -40,6 +41,7 @@ type Counts struct {
 	PendingBytes int64   `json:"pendingBytes"`
 	AgeSeconds   float64 `json:"ageSeconds"`        // age of the oldest of them
 	Failed       int64   `json:"failed"`            // failed versions, which wait for Worker.Sync
+	Held         int64   `json:"held,omitempty"`    // pending deletions and overwrites that wait for a failed version
 	Partial      bool    `json:"partial,omitempty"` // counting timed out, so these are lower bounds
 }
 
@@ -47,6 +49,7 @@ type Counts struct {
 func Sum(all []Backlog) (c Counts) {
 	for _, l := range all {
 		c.Pending, c.PendingBytes, c.Failed = c.Pending+l.Pending, c.PendingBytes+l.PendingBytes, c.Failed+l.Failed
+		c.Held += l.Held
 		c.AgeSeconds, c.Partial = max(c.AgeSeconds, l.AgeSeconds), c.Partial || l.Partial
 	}
 	return c
@@ -66,19 +69,29 @@ func (w *Worker) Backlogs(ctx context.Context, scope Scope) ([]Backlog, error) {
 		if b == nil || b.Config == nil || !slices.Contains(b.Config.AllDestinations(), q.Receiver) {
 			return nil, err
 		}
+		var barrier time.Time
+		if q.Kind == outbox.Ordered {
+			if barrier, err = w.cfg.Objects.FirstFailure(ctx, b, q.Receiver); err != nil {
+				return nil, err
+			}
+		}
 		n := 0
 		return func(e *outbox.Entry) bool {
 			flow := flowOf(b, e)
 			i, known := position[flow]
 			if !known {
-				i, position[flow], all = len(all), len(all), append(all, Backlog{Flow: flow})
+				i, position[flow] = len(all), len(all)
+				all = append(all, Backlog{Flow: flow, ToPeer: b.replicatesToPeer(q.Receiver)})
 			}
 			l := &all[i]
-			// Pending entries arrive oldest first, so a flow's first one gives its age.
 			if failed {
 				l.Failed, l.Refusal = l.Failed+1, e.Refusal
-			} else if l.Pending, l.PendingBytes = l.Pending+1, l.PendingBytes+e.Size; l.Pending == 1 {
-				l.AgeSeconds, l.Delay = age(e).Seconds(), w.activity.delay(flow)
+			} else {
+				l.Pending, l.PendingBytes = l.Pending+1, l.PendingBytes+e.Size
+				l.AgeSeconds, l.Delay = max(l.AgeSeconds, age(e).Seconds()), w.activity.delay(flow)
+			}
+			if !barrier.IsZero() && e.Position().After(barrier) {
+				l.Held++
 			}
 			n++
 			stop := n%surveyEntries == 0 && time.Since(started) > surveyTime
@@ -90,8 +103,9 @@ func (w *Worker) Backlogs(ctx context.Context, scope Scope) ([]Backlog, error) {
 	return all, err
 }
 
+// age returns how long an entry has waited. An entry that a wrong clock has dated ahead counts as that old.
 func age(e *outbox.Entry) time.Duration {
-	return max(time.Since(time.UnixMilli(e.Time)), 0).Round(time.Millisecond)
+	return time.Since(time.UnixMilli(e.Time)).Abs().Round(time.Millisecond)
 }
 
 // Sample describes a Flow since the previous call of Samples.

@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
@@ -16,6 +17,8 @@ type StoredConfig struct {
 	RequestedBy *iam.PrincipalRef `json:",omitempty"`
 	// the permissions of the role apply instead; false only in old configurations
 	ByRole bool `json:",omitempty"`
+	// differs if the same rules were deleted and put again, because the versions in between were not queued
+	Saved time.Time `json:",omitzero"`
 }
 
 // Prepare checks a configuration that a principal wants to put into a bucket, and returns the form to store. The caller
@@ -50,7 +53,7 @@ func (w *Worker) Prepare(
 		return nil, err
 	}
 	ref := who.Ref()
-	return &StoredConfig{Replication: *r, RequestedBy: &ref, ByRole: true}, nil
+	return &StoredConfig{Replication: *r, RequestedBy: &ref, ByRole: true, Saved: time.Now().UTC()}, nil
 }
 
 // checkDestination returns an error if the destination of a rule cannot hold replicas. It stores in the rule what kind

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"encoding/base64"
+	"encoding/json"
 
 	"github.com/aureole-cloud/aureole/core/base/checksum"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
@@ -20,6 +21,12 @@ const (
 	StepAnnotate Step = "annotate" // add the body to the replica as an annotation
 
 	StepRemoveMarker Step = "remove-marker" // remove the delete marker, if it exists
+
+	// The following steps are about a bucket of the paired region, not about a version.
+
+	StepBatch  Step = "batch"  // apply Offer.Batch in order
+	StepReport Step = "report" // store Offer.Report
+	StepList   Step = "list"   // list the current objects from Offer.Key on
 )
 
 // Offer is a replication request for one object version. The source sends it to a destination bucket in this region or
@@ -40,6 +47,10 @@ type Offer struct {
 	NeedsLock   bool `json:",omitempty"` // with StepCheck: the source has Object Lock
 
 	Annotation Annotation `json:",omitzero"`
+
+	Batch    []json.RawMessage `json:",omitempty"` // offers, whose data is concatenated in the body
+	Report   *Report           `json:",omitempty"`
+	Compared History           `json:",omitzero"` // of the destination, when the source last compared the buckets
 }
 
 // Part is a part of a version that was uploaded in parts.
@@ -69,6 +80,7 @@ const (
 	Excluded  State = "excluded"  // a rule selects the version, but not its method of encryption
 	Unknown   State = "unknown"   // the ID that the version has at a target was not recorded
 	Conflict  State = "conflict"  // the object is current on one side, and behind a delete marker on the other
+	Extra     State = "extra"     // only the destination has this current object
 )
 
 // Receipt is the response to an Offer.
@@ -78,6 +90,12 @@ type Receipt struct {
 	// Conflict indicates that the offered delete marker would hide an object, or that a marker hides the offered
 	// object.
 	Conflict bool `json:",omitempty"`
+
+	Applied int      `json:",omitempty"` // with StepBatch: how many offers have succeeded
+	History History  `json:",omitzero"`  // with StepReport
+	Report  Report   `json:",omitzero"`  // with StepReport: the stored report
+	Listed  []Listed `json:",omitempty"` // with StepList
+	NextKey string   `json:",omitempty"` // with StepList: "" on the last page
 }
 
 // Record is the metadata that a replica shares with its original. It is sent in the stored form, because headers need

@@ -20,6 +20,10 @@ type Peer interface {
 	// Guarded reports whether removing protections from the account's data, such as legal holds, is currently
 	// forbidden.
 	Guarded(ctx context.Context, account string) (bool, error)
+	// SharedAccounts returns the accounts that are shared, or were shared until the pair was cut.
+	SharedAccounts() []string
+	// History returns the current History of this region.
+	History() History
 	// Send calls Worker.Receive in the paired region. body may be nil.
 	Send(ctx context.Context, account string, o *Offer, body io.Reader) (*Receipt, error)
 }
@@ -47,6 +51,12 @@ func (w *Worker) Receive(ctx context.Context, account string, o *Offer, body io.
 		return nil, invalidRequest("Destination bucket must have Object Lock enabled.")
 	case o.Step == StepCheck:
 		return &Receipt{}, nil
+	case o.Step == StepBatch:
+		return w.receiveBatch(ctx, to, o, body)
+	case o.Step == StepReport:
+		return w.receiveReport(ctx, to, o)
+	case o.Step == StepList:
+		return w.receiveList(ctx, to, o.Key)
 	}
 	who, err := w.assumeRole(ctx, &Bucket{Name: o.Source, Owner: to.Owner}, o.Role)
 	allow := func(action string) error {

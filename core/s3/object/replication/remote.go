@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/checksum"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 )
@@ -51,11 +52,13 @@ type Replica struct {
 	Encryption   Encryption
 	Lock         Lock
 	MD5          []byte // set unless the object is multipart
+	Sums         []checksum.Value
 	Parts        []Part // nil unless the original is a multipart object
 }
 
 // Encryption is the encryption that a replica needs. With the zero value, the destination decides.
 type Encryption struct {
+	S3        bool   // the original uses SSE-S3
 	KMS       bool   // the original is encrypted with a KMS key
 	DualLayer bool   // the original uses DSSE-KMS
 	KeyID     string // KMS key for the replica

@@ -5,7 +5,8 @@
 //
 // It guarantees that nothing is replicated without the permissions that the role has at that time, that a replica never
 // goes to a bucket that has changed its owner since the rule was put, and that every entry of the outbox ends with a
-// recorded result, unless its version is gone.
+// recorded result, unless its version is gone. In the paired region, deletions and overwrites do not overtake earlier
+// writes (ordered.go), and each bucket has a recovery point (recovery_point.go).
 //
 // It needs [Objects], IAM and, for remote destinations, a [Replicator] and a [Peer]. It must not depend on how objects
 // are stored or encrypted, or by which protocol a destination is reached.
@@ -15,6 +16,7 @@ import (
 	"context"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
@@ -56,6 +58,24 @@ type Objects interface {
 	ForgetRefusals(ctx context.Context, b *Bucket, v *Version) error
 	// Survey reads the queues of a scope.
 	Survey(ctx context.Context, scope Scope, visitor outbox.Visitor) error
+
+	// EachBucket visits the buckets of an account.
+	EachBucket(ctx context.Context, account string, visit func(*Bucket) error) error
+	// Paused reports whether the replication of a bucket is to wait.
+	Paused(ctx context.Context, b *Bucket) bool
+	// FirstFailure returns the position of the oldest version that a destination has refused, or the zero time.
+	FirstFailure(ctx context.Context, b *Bucket, destination string) (time.Time, error)
+	// Watermark returns a time such that all queued writes that were acknowledged before it have been delivered, or the
+	// zero time after clock skew. unqueued changes whenever a version for the paired region bypasses the queues.
+	Watermark(ctx context.Context, b *Bucket, destination string) (delivered time.Time, unqueued int64, _ error)
+	// RequestComparison changes the counter that Watermark returns.
+	RequestComparison(ctx context.Context, b *Bucket) error
+	// FenceWrites makes the writes in progress read the bucket's rules again before they commit.
+	FenceWrites(ctx context.Context, b *Bucket) error
+	// PutNote stores a value as JSON beside the versions of a bucket. It is deleted with the bucket.
+	PutNote(ctx context.Context, b *Bucket, name string, note any) error
+	// Notes returns the notes whose names have a prefix.
+	Notes(ctx context.Context, b *Bucket, prefix string) (map[string][]byte, error)
 }
 
 // EventChanged is the event of an outbox entry that carries the tags, the ACL and the lock of a version.
@@ -73,6 +93,7 @@ type Result struct {
 // Resend describes what is sent again besides the tags, the ACL and the lock.
 type Resend struct {
 	Body, Annotations bool
+	Replaces          bool   // the key has an older version
 	TargetVersion     string // ID of the replica that a comparison has found at a target
 }
 

@@ -11,14 +11,17 @@ import (
 )
 
 const (
-	syncParallel   = 128 // versions that are compared at once
-	maxDifferences = 20  // maximum number of differences that a SyncPage names
+	syncParallel   = 128  // versions that are compared at once
+	syncPage       = 1024 // comparisons for each page, roughly
+	maxDifferences = 20   // maximum number of differences that a SyncPage names
 )
 
 // Position is a cursor into the versions of a bucket. The zero value is the beginning.
 type Position struct {
 	Key    string `json:"key"`
 	Before string `json:"before,omitempty"` // only versions of Key that are older than this ID remain
+	// Reverse is set once the source is done, and names the destination whose keys are being listed.
+	Reverse string `json:"reverse,omitempty"`
 }
 
 // SyncPage is the result of comparing some versions of a bucket with its destinations.
@@ -44,6 +47,7 @@ type comparison struct {
 	Resend
 	version  *Version
 	toTarget bool
+	mutable  bool // the rule replicates changes of the version
 	conflict bool // see Receipt.Conflict
 }
 
@@ -52,6 +56,8 @@ type SyncOptions struct {
 	Send bool `json:"send"` // enqueue the versions that a destination is missing
 	// DeleteMarkers includes the delete markers that would hide a current object at a destination.
 	DeleteMarkers bool `json:"deleteMarkers,omitempty"`
+	// BothWays also finds the objects that only the paired region has. It reveals their keys, so clients cannot set it.
+	BothWays bool `json:"-"`
 }
 
 // Sync compares a page of the versions that the rules of a bucket select with their destinations. Unlike the rules
@@ -60,9 +66,11 @@ func (w *Worker) Sync(ctx context.Context, b *Bucket, from Position, o SyncOptio
 	if b.Config == nil {
 		return nil, invalidRequest("The bucket has no replication rules.")
 	}
+	if from.Reverse != "" {
+		return w.syncReverse(ctx, b, from, o)
+	}
 	destinations := b.Config.AllDestinations()
-	// Aim for about 1,024 comparisons per page.
-	byKey, next, err := w.cfg.Objects.Versions(ctx, b, from, 1+1024/len(destinations))
+	byKey, next, err := w.cfg.Objects.Versions(ctx, b, from, 1+syncPage/len(destinations))
 	if err != nil {
 		return nil, err
 	}
@@ -76,16 +84,41 @@ func (w *Worker) Sync(ctx context.Context, b *Bucket, from Position, o SyncOptio
 		return nil, &errs.E{Kind: errs.Unavailable, Msg: reasonText(err), Err: err}
 	}
 	page := &SyncPage{States: map[State]int64{}, Next: next}
-	var commits errgroup.Group
-	commits.SetLimit(syncParallel)
+	if next == nil && o.BothWays {
+		page.Next = b.nextReverse("")
+	}
 	for _, history := range histories {
 		markConflicts(history, o)
 		page.count(history, from, o.Send)
-		if !o.Send {
-			continue
+	}
+	if !o.Send {
+		return page, nil
+	}
+	for i := range histories {
+		histories[i] = toResend(histories[i])
+		page.Queued += int64(len(histories[i]))
+	}
+	var commits errgroup.Group
+	commits.SetLimit(syncParallel)
+	commits.Go(func() error { return w.enqueueAll(ctx, b, histories) })
+	for _, v := range slices.Concat(byKey...) {
+		if slices.ContainsFunc(v.Stored.Detail.RefusedBy, func(destination string) bool {
+			return b.Config.RuleFor(destination, v.Version) == nil
+		}) {
+			commits.Go(func() error { return w.cfg.Objects.ForgetRefusals(ctx, b, v) })
 		}
-		due := toResend(history)
-		page.Queued += int64(len(due))
+	}
+	if err := commits.Wait(); err != nil || next != nil || len(b.PeerDestinations()) == 0 {
+		return page, err
+	}
+	return page, w.cfg.Objects.RequestComparison(ctx, b) // what held back the recovery point may be queued now
+}
+
+// enqueueAll enqueues the versions of each history in order.
+func (w *Worker) enqueueAll(ctx context.Context, b *Bucket, histories [][]comparison) error {
+	var commits errgroup.Group
+	commits.SetLimit(syncParallel)
+	for _, due := range histories {
 		commits.Go(func() (err error) {
 			for i := 0; i < len(due) && err == nil; i++ {
 				err = w.cfg.Objects.Enqueue(ctx, b, due[i].version, due[i].Destination, due[i].Resend)
@@ -93,25 +126,19 @@ func (w *Worker) Sync(ctx context.Context, b *Bucket, from Position, o SyncOptio
 			return err
 		})
 	}
-	for _, v := range slices.Concat(byKey...) {
-		if o.Send && slices.ContainsFunc(v.Stored.Detail.RefusedBy, func(destination string) bool {
-			return b.Config.RuleFor(destination, v.Version) == nil
-		}) {
-			commits.Go(func() error { return w.cfg.Objects.ForgetRefusals(ctx, b, v) })
-		}
-	}
-	return page, commits.Wait()
+	return commits.Wait()
 }
 
 // selected returns the versions that a rule selects for a destination.
 func selected(b *Bucket, destination string, versions []*Version) (history []comparison) {
-	for _, v := range versions {
+	for i, v := range versions {
 		rule := b.Config.RuleFor(destination, v.Version)
 		// Expired marks a delete marker from a lifecycle rule, which is never replicated.
 		if rule == nil || v.Stored.Detail.Expired {
 			continue
 		}
-		c := comparison{version: v}
+		c := comparison{version: v, mutable: !v.Untracked && !(v.Replica && rule.OnlyOriginals)}
+		c.Replaces = i+1 < len(versions)
 		c.Destination, c.Key, c.Version = destination, v.Key, v.Stored.PublicID()
 		if v.Stored.Is(rows.FlagNull) {
 			c.Version = rows.NullVersion
@@ -136,7 +163,7 @@ func (w *Worker) compareAll(ctx context.Context, b *Bucket, histories [][]compar
 			calls.Go(func() error {
 				err := w.withTransfer(ctx, b, c.Destination, c.version, 0,
 					func(t *transfer) error { return t.compare(ctx, c) })
-				if isPermanent(err) {
+				if isPermanent(err) || errs.KindOf(err) == errs.Conflict { // a conflict concerns only this version
 					c.State, c.Reason, err = Refused, reasonText(err), nil
 				}
 				return err
@@ -206,7 +233,8 @@ func (p *SyncPage) count(history []comparison, from Position, send bool) {
 // is included if its replication status does not reflect that yet.
 //
 // An external target makes every upload its current version. So it gets the oldest version first, and the newest one
-// last, even if it has that already. Other destinations get the newest first, and so never show an outdated one.
+// last, even if it has that already. A local bucket gets the newest first, and so never shows an outdated one. The
+// queues for the paired region sort versions by their age.
 func toResend(history []comparison) (due []comparison) {
 	history = slices.DeleteFunc(history, func(c comparison) bool { return c.State == Excluded })
 	// If the newest version cannot be sent to an external target, uploading older ones would make one of them current

@@ -63,13 +63,18 @@ func (w *Worker) Deliver(ctx context.Context, e *outbox.Entry) error {
 	if err != nil && ctx.Err() != nil || errors.Is(err, outbox.ErrDrop) {
 		return err
 	}
+	return w.finish(ctx, b, e, v, result, err)
+}
+
+// finish records the outcome of an attempt. It returns err if the entry is to be tried again.
+func (w *Worker) finish(ctx context.Context, b *Bucket, e *outbox.Entry, v *Version, result Result, err error) error {
 	w.activity.record(b, e, err)
 	if err == nil && !v.Marker { // deletions are free
 		w.cfg.Tally.Add(rows.Metered(b.Owner.AccountID, b.Name), rows.WritesAndLists, 1)
 	}
 	if isPermanent(err) {
 		w.cfg.Logger.Warn("replication failed and will not be retried",
-			"bucket", b.Name, "key", e.Key, "version", id.String(), "annotation", e.Annotation,
+			"bucket", b.Name, "key", e.Key, "version", v.ID.String(), "annotation", e.Annotation,
 			"destination", e.Receiver, "err", err)
 		result.Refusal = reasonText(err)
 	} else if err != nil {
@@ -140,8 +145,8 @@ const largeBody = 1 << 20
 
 // route is a class of transfers that share concurrency slots. A destination that hangs holds only its own slots.
 type route struct {
-	peer, large bool
-	target      string
+	peer, large, batch bool
+	target             string
 }
 
 // withTransfer waits for a slot (accounts are queued fairly), authorizes the replication of v, and calls f. size is
@@ -156,22 +161,27 @@ func (w *Worker) withTransfer(
 	if t.rule == nil {
 		return fmt.Errorf("%w: the rule no longer exists", ErrRefused)
 	}
-	r, slots := route{peer: t.rule.Peer, large: size > largeBody}, 16
+	r := route{peer: t.rule.Peer, large: size > largeBody}
 	if t.rule.Remote {
 		r.target = destination
 	}
+	return w.withSlot(ctx, b, r, func() error {
+		if err := t.authorize(ctx); err != nil {
+			return err
+		}
+		return f(t)
+	})
+}
+
+func (w *Worker) withSlot(ctx context.Context, b *Bucket, r route, f func() error) error {
+	slots := 16
 	// Small remote transfers are limited by latency, so more of them run at once.
-	if !r.large && (r.peer || r.target != "") {
+	if !r.large && !r.batch && (r.peer || r.target != "") {
 		slots = 128
 	}
 	turns, ok := w.slots.Load(r)
 	if !ok {
 		turns, _ = w.slots.LoadOrStore(r, controller.NewFairSemaphore(slots, controller.SpareSlots))
 	}
-	return turns.(*controller.FairSemaphore).Do(controller.ForAccount(ctx, b.Owner.AccountID), func() error {
-		if err := t.authorize(ctx); err != nil {
-			return err
-		}
-		return f(t)
-	})
+	return turns.(*controller.FairSemaphore).Do(controller.ForAccount(ctx, b.Owner.AccountID), f)
 }

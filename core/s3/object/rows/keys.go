@@ -24,6 +24,7 @@ const (
 	FamObject      = 'O' // (bucket, key) -> record of the current version
 	FamPart        = 'P' // (bucket, key, upload, number) -> part
 	FamMoved       = 'M' // (bucket, key, upload or ID of the write) -> current key of the renamed object
+	FamRecovery    = 'R' // (bucket, direction, bucket in the paired region) -> recovery point or comparison, as JSON
 	FamShared      = 'S' // (bucket, key, upload or version ID, kind) -> see SharedBody
 	FamUpload      = 'U' // (bucket, key, upload) -> upload
 	FamVersion     = 'V' // (bucket, key, version ID descending) -> record of a noncurrent version
@@ -37,6 +38,7 @@ const (
 	CntBytes       = 'b' // bytes of all versions
 	CntUploads     = 'u' // uploads that are not completed
 	CntUploadBytes = 'p' // bytes of their parts
+	CntUnqueued    = 'q' // grows when a version that a rule selects for the paired region is not queued
 )
 
 // Key prefixes of S3's rows in the control shard. They all begin with "s3.", because other services share that shard.

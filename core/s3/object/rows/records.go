@@ -40,6 +40,7 @@ type Detail struct {
 	RefusedBy      []string          `msg:"rf,omitempty"`
 	TargetVersions map[string]string `msg:"rv,omitempty"` // IDs of the replicas, by the name of their target
 	Expired        bool              `msg:"rx,omitempty"` // a lifecycle rule's delete marker; never replicated
+	Ordered        bool              `msg:"ro,omitempty"` // it must not overtake earlier writes; see outbox.Ordered
 
 	// Unix times in nanoseconds of the last changes, by which two copies of a version are merged; 0 if there was none.
 	TagsChanged int64 `msg:"tt,omitempty"`

@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // VersionID identifies a version of an object, an upload, or the write of a part. It consists of the Unix time in
@@ -57,3 +59,13 @@ func (id VersionID) Before(other VersionID) bool { return bytes.Compare(id[:], o
 
 // NullVersion is the version ID that clients see of a null version.
 const NullVersion = "null"
+
+// OrderTime returns the time for values that order writes, such as version IDs. It ignores a clock that has jumped
+// ahead: all later writes of a key would have to follow it into the future, where the paired region does not accept
+// them. Retention and lifecycle periods begin at now.Latest instead, because they must not end early.
+func OrderTime(now kv.Time) time.Time {
+	if now.Untrusted != nil && !now.Steady.IsZero() && now.Steady.Before(now.Latest) {
+		return now.Steady
+	}
+	return now.Latest
+}

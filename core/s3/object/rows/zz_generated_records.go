@@ -700,8 +700,8 @@ func (z *CompletedUpload) Msgsize() (s int) {
 func (z *Detail) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(33)
-	var zb0001Mask uint64 /* 33 bits */
+	zb0001Len := uint32(34)
+	var zb0001Mask uint64 /* 34 bits */
 	_ = zb0001Mask
 	if z.ContentType == "" {
 		zb0001Len--
@@ -819,21 +819,25 @@ func (z *Detail) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.TagsChanged == 0 {
+	if z.Ordered == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.ACLChanged == 0 {
+	if z.TagsChanged == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.HoldChanged == 0 {
+	if z.ACLChanged == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.Annotations == nil {
+	if z.HoldChanged == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
+	}
+	if z.Annotations == nil {
+		zb0001Len--
+		zb0001Mask |= 0x200000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -999,21 +1003,26 @@ func (z *Detail) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.Expired)
 		}
 		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+			// string "ro"
+			o = append(o, 0xa2, 0x72, 0x6f)
+			o = msgp.AppendBool(o, z.Ordered)
+		}
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "tt"
 			o = append(o, 0xa2, 0x74, 0x74)
 			o = msgp.AppendInt64(o, z.TagsChanged)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "ta"
 			o = append(o, 0xa2, 0x74, 0x61)
 			o = msgp.AppendInt64(o, z.ACLChanged)
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "th"
 			o = append(o, 0xa2, 0x74, 0x68)
 			o = msgp.AppendInt64(o, z.HoldChanged)
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "an"
 			o = append(o, 0xa2, 0x61, 0x6e)
 			if z.Annotations == nil {
@@ -1367,6 +1376,12 @@ func (z *Detail) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Expired")
 				return
 			}
+		case "ro":
+			z.Ordered, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Ordered")
+				return
+			}
 		case "tt":
 			z.TagsChanged, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -1435,7 +1450,7 @@ func (z *Detail) Msgsize() (s int) {
 			s += msgp.StringPrefixSize + len(za0004) + msgp.StringPrefixSize + len(za0005)
 		}
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
 	if z.Annotations == nil {
 		s += msgp.NilSize
 	} else {
