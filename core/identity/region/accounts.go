@@ -99,7 +99,10 @@ func (s *Service) Unshare(ctx context.Context, id string) error {
 	if _, ok := s.currentState().accounts[id]; !ok {
 		return notShared(id)
 	}
-	return s.update(ctx, func(tx table.Tx, _ *pairRecord) error { return accounts.Delete(tx, id) })
+	return s.update(ctx, func(tx table.Tx, p *pairRecord) error {
+		delete(p.Buckets, id)
+		return accounts.Delete(tx, id)
+	})
 }
 
 func (s *Service) changeAccount(ctx context.Context, id string, change func(*accountRecord)) error {

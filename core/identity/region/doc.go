@@ -2,7 +2,8 @@
 //
 // Each region has its own metadata store and master key, and keeps working while the other is unreachable. An account
 // is shared once both operators have opted it in, and has the same ID in both regions. Its users, roles, policies and
-// access keys are replicated from its home region to the other. Services transfer its data through an [Endpoint].
+// access keys are replicated from its home region to the other. Services transfer its data through an [Endpoint],
+// and replicate its configuration as [Resources].
 //
 // # Guarantees
 //

@@ -33,6 +33,8 @@ type Config struct {
 	Network platform.Network
 	// Listen and Endpoint are the addresses of this node's listeners for the peer and for clients. Listen may be empty.
 	Listen, Endpoint string
+	// ActingAs returns the context in which a service's work is recorded in the audit log. It may be nil.
+	ActingAs func(ctx context.Context, service string) context.Context
 }
 
 // Service manages the pair, and makes and serves its calls. It is safe for concurrent use, except for
@@ -47,6 +49,10 @@ type Service struct {
 	witnessed atomic.Pointer[time.Time] // the last success of renewDeposit; nil after a start
 	mu        sync.Mutex
 	renewing  *renewal
+
+	resources map[string]Resources // by service
+	surveys   []Survey
+	surveying *semaphore.Weighted
 }
 
 // NewService returns a Service. The caller must run [Service.Run], and [Service.Serve] if the node has a listener.
@@ -54,7 +60,11 @@ func NewService(c Config) *Service {
 	s := &Service{
 		cfg: c, link: newLink(c.State, c.IAM.Sealer(), c.Network), handlers: map[string]handler{},
 		exports: semaphore.NewWeighted(maxExports), deposits: rate.NewLimiter(10, 32),
+		resources: map[string]Resources{}, surveying: semaphore.NewWeighted(maxSurveys),
 	}
+	exchangeCall.Handle(s, s.serveExchange)
+	namesCall.Handle(s, s.serveNames)
+	lossesCall.Handle(s, s.serveLosses)
 	pairCall.Handle(s, s.servePair)
 	heartbeatCall.Handle(s, s.serveHeartbeat)
 	witnessCall.Handle(s, s.serveWitness)
@@ -140,6 +150,9 @@ type AccountStatus struct {
 	Home        string    `json:"home"`
 	State       string    `json:"state"`                // "in sync", "behind", "cut", "unknown", or what is wrong
 	LiftedUntil time.Time `json:"liftedUntil,omitzero"` // set while the guard is lifted
+
+	ReplicatesBuckets bool   `json:"replicatesBuckets"`
+	Losses            []Loss `json:"losses,omitzero"` // see Service.AddLosses
 }
 
 // Status asks the peer, and returns the state of the pair.
@@ -160,6 +173,7 @@ func (s *Service) Status(ctx context.Context) Status {
 	for i, id := range slices.Sorted(maps.Keys(now.accounts)) {
 		a, sharing, shown := now.accounts[id], s.cfg.State.Sharing(id), &status.Accounts[i]
 		*shown = AccountStatus{ID: id, Home: cmp.Or(sharing.Home, s.cfg.Name), State: "unknown"}
+		shown.ReplicatesBuckets = s.ReplicatesBuckets(id)
 		if !sharing.Guarded {
 			shown.LiftedUntil = a.LiftedUntil
 		}

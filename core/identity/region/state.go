@@ -34,6 +34,8 @@ type pairRecord struct {
 	Run        string      // see Service.History
 	Confirmed  int64       // see Service.History
 
+	Buckets map[string]bool `json:",omitempty"` // the accounts whose buckets are replicated automatically
+
 	revision kv.Index
 }
 
@@ -66,7 +68,7 @@ func Declaration() table.Declaration {
 	return table.Join(pairs.Declaration(), accounts.Declaration(), witnesses.Declaration(), table.Declaration{
 		Families: append(controlstore.Unowned(pairs.Prefix, witnesses.Prefix),
 			controlstore.Uncounted(accounts.Prefix)...),
-	})
+	}, links.Declaration())
 }
 
 // State holds the rows of this package in memory. It is safe for concurrent use. A nil State has no peer.
