@@ -9,6 +9,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
@@ -32,6 +33,7 @@ func Service() awsapi.Service {
 
 func open(env awsapi.Environment) (awshttp.Service, error) {
 	s := &server{iam: env.IAM, region: env.Region}
+	home := newHomeRegion(env)
 	actions, extensions := s.actions(), s.eucalyptusActions()
 	maps.Copy(actions, extensions)
 	names := slices.AppendSeq(slices.Clone(model.Actions()), maps.Keys(extensions))
@@ -48,6 +50,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 		}
 		return a(ctx, &call{
 			Request: r, iam: s.iam, region: s.region, remoteAdmin: env.RemoteAdmin, delegation: env.Delegation,
+			home: home,
 		})
 	}
 	return queryserver.New(env.Config, queryserver.Service{
@@ -66,6 +69,7 @@ type call struct {
 	authorized iam.Request // the request that was authorized
 	readErr    error       // a metadata store read error, which fails the call
 
+	home        *homeRegion
 	region      string
 	remoteAdmin bool // see awshttp.Config
 	delegation  bool // see awshttp.Config
@@ -81,6 +85,13 @@ func handle[In query.Decodable, Out queryserver.Result](
 ) action {
 	return queryserver.Handler(on.admit,
 		func(ctx context.Context, c *call, in In) (Out, error) {
+			// Service-linked roles belong to one region.
+			if forwardable(c.Action) && !c.home.regions.IsHome(c.Account()) &&
+				!strings.Contains(c.entity.ARN, ":role/aws-service-role/") {
+				var out Out
+				err := c.home.perform(ctx, c, &out)
+				return out, err
+			}
 			out, err := h(iam.WithAuthorized(ctx, c.entity), c, in)
 			return out, cmp.Or(c.readErr, err)
 		})

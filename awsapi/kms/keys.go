@@ -23,13 +23,16 @@ func keyMetadata(k kms.Key) *model.KeyMetadata {
 		Description: &k.Description, Enabled: &k.Enabled, KeyState: new("Enabled"), KeyManager: new("CUSTOMER"),
 		KeyUsage: &k.Usage, Origin: new(origin), KeySpec: &k.Spec, CustomerMasterKeySpec: &k.Spec,
 		EncryptionAlgorithms: k.Algorithms(kms.ForEncryption), SigningAlgorithms: k.Algorithms(kms.ForSignatures),
-		MacAlgorithms: k.Algorithms(kms.ForMACs), MultiRegion: new(false),
-		CurrentKeyMaterialId: opt.NonZero(k.MaterialID(k.Versions)),
+		MacAlgorithms: k.Algorithms(kms.ForMACs), MultiRegion: new(k.MultiRegionType() != ""),
+		CurrentKeyMaterialId:     opt.NonZero(k.MaterialID(k.Current)),
+		MultiRegionConfiguration: multiRegionConfiguration(k),
 	}
 	if k.Managed {
 		m.KeyManager = new("AWS")
 	}
-	if !k.Deletion.IsZero() {
+	if k.WaitingDays != 0 {
+		m.KeyState, m.PendingDeletionWindowInDays = new("PendingReplicaDeletion"), &k.WaitingDays
+	} else if !k.Deletion.IsZero() {
 		m.KeyState, m.DeletionDate = new("PendingDeletion"), awsjson.Seconds(k.Deletion)
 	} else if !k.Enabled {
 		m.KeyState = new("Disabled")
@@ -40,24 +43,57 @@ func keyMetadata(k kms.Key) *model.KeyMetadata {
 // newKey is a request for a key, with its condition keys.
 type newKey struct {
 	kms.NewKey
-	request       *awsjson.Request
+	who           iam.Principal
 	conditionKeys conditionKeys
 }
 
-func (s *service) findNewKey(_ context.Context, r *awsjson.Request, in *model.CreateKeyRequest) (newKey, error) {
+// describeNewKey reads a request for a key. role is the MultiRegionKeyType, in case it is a multi-Region key.
+func describeNewKey(who iam.Principal, in *model.CreateKeyRequest, role string) (newKey, error) {
 	tags, f, err := readTags(in.Tags)
 	if err != nil {
 		return newKey{}, err
 	}
-	t := kms.Type{Spec: cmp.Or(in.KeySpec, in.CustomerMasterKeySpec), Usage: in.KeyUsage}.WithDefaults()
-	maps.Copy(f, kms.Conditions(&r.Who, t))
-	maps.Copy(f, bypassConditionKeys(opt.Value(in.BypassPolicyLockoutSafetyCheck)))
-	r.Require(iam.Request{Context: f})
-	if len(tags) > 0 {
-		r.Require(iam.Request{Action: "kms:TagResource", Context: f})
+	n := kms.NewKey{
+		Type:    kms.Type{Spec: cmp.Or(in.KeySpec, in.CustomerMasterKeySpec), Usage: in.KeyUsage}.WithDefaults(),
+		Account: who.AccountID, Description: opt.Value(in.Description), Tags: tags,
+		MultiRegion: opt.Value(in.MultiRegion),
 	}
-	return newKey{kms.NewKey{Type: t, Account: r.Who.AccountID, Description: opt.Value(in.Description), Tags: tags}, r,
-		f}, nil
+	if !n.MultiRegion {
+		role = ""
+	}
+	maps.Copy(f, kms.Conditions(&who, n.Type, role))
+	maps.Copy(f, bypassConditionKeys(opt.Value(in.BypassPolicyLockoutSafetyCheck)))
+	return newKey{n, who, f}, nil
+}
+
+func (n *newKey) permissions() []iam.Request {
+	actions := []string{"kms:CreateKey"}
+	if len(n.Tags) > 0 {
+		actions = append(actions, "kms:TagResource")
+	}
+	return opt.Map(actions, func(action string) iam.Request {
+		return iam.Request{Principal: n.who, Action: action, Resource: "*", Context: n.conditionKeys}
+	})
+}
+
+func (s *service) findNewKey(_ context.Context, r *awsjson.Request, in *model.CreateKeyRequest) (newKey, error) {
+	n, err := describeNewKey(r.Who, in, "PRIMARY")
+	if err != nil {
+		return n, err
+	}
+	for _, q := range n.permissions() {
+		r.Require(q)
+	}
+	return n, nil
+}
+
+func (s *service) setPolicy(ctx context.Context, n *newKey, in *model.CreateKeyRequest) (err error) {
+	if in.Policy != "" {
+		// The lockout safety check tests this request against the new policy.
+		later := iam.Request{Action: "kms:PutKeyPolicy", Resource: s.keys.ARN(n.Account, "*"), Context: n.conditionKeys}
+		n.Policy, err = s.newPolicy(ctx, n.who, in.Policy, later, opt.Value(in.BypassPolicyLockoutSafetyCheck))
+	}
+	return err
 }
 
 func (s *service) createKey(
@@ -66,17 +102,12 @@ func (s *service) createKey(
 	if in.KeySpec != "" && in.CustomerMasterKeySpec != "" {
 		return nil, invalid("You cannot specify KeySpec and CustomerMasterKeySpec in the same request.")
 	}
-	if cmp.Or(in.Origin, origin) != origin || opt.Value(in.MultiRegion) {
+	if cmp.Or(in.Origin, origin) != origin {
 		return nil, errs.New(errs.NotImplemented, kms.Unsupported,
-			"This server supports only single-Region keys with the origin %s.", origin)
+			"This server supports only keys with the origin %s.", origin)
 	}
-	if in.Policy != "" {
-		// The lockout safety check tests this request against the new policy.
-		later := iam.Request{Action: "kms:PutKeyPolicy", Resource: s.keys.ARN(n.Account, "*"), Context: n.conditionKeys}
-		bypass := opt.Value(in.BypassPolicyLockoutSafetyCheck)
-		if n.Policy, err = s.newPolicy(ctx, n.request, in.Policy, later, bypass); err != nil {
-			return nil, err
-		}
+	if err := s.setPolicy(ctx, &n, in); err != nil {
+		return nil, err
 	}
 	k, err := s.keys.CreateKey(ctx, n.NewKey)
 	return &model.CreateKeyResponse{KeyMetadata: keyMetadata(k)}, err
@@ -137,9 +168,9 @@ func (s *service) scheduleKeyDeletion(
 ) (*model.ScheduleKeyDeletionResponse, error) {
 	days := *in.PendingWindowInDays
 	k, err := s.keys.ScheduleDeletion(ctx, c.key, days)
+	m := keyMetadata(k)
 	return &model.ScheduleKeyDeletionResponse{
-		KeyId: &k.ARN, DeletionDate: awsjson.Seconds(k.Deletion), KeyState: new("PendingDeletion"),
-		PendingWindowInDays: &days,
+		KeyId: &k.ARN, DeletionDate: m.DeletionDate, KeyState: m.KeyState, PendingWindowInDays: &days,
 	}, err
 }
 

@@ -53,7 +53,7 @@ func (s *service) putKeyPolicy(
 		return awsjson.None{}, err
 	}
 	later := c.key.Request(kms.Use{Principal: &c.Who, Action: c.Action, ContextKeys: c.use.ContextKeys})
-	p, err := s.newPolicy(ctx, c.Request, in.Policy, later, opt.Value(in.BypassPolicyLockoutSafetyCheck))
+	p, err := s.newPolicy(ctx, c.Who, in.Policy, later, opt.Value(in.BypassPolicyLockoutSafetyCheck))
 	if err != nil {
 		return awsjson.None{}, err
 	}
@@ -67,10 +67,10 @@ func bypassConditionKeys(bypass bool) conditionKeys {
 // newPolicy validates a key policy. Unless bypass is set, the policy must still let the caller replace it: later is
 // that PutKeyPolicy request.
 func (s *service) newPolicy(
-	ctx context.Context, r *awsjson.Request, text string, later iam.Request, bypass bool,
+	ctx context.Context, who iam.Principal, text string, later iam.Request, bypass bool,
 ) (kms.Policy, error) {
 	p, err := kms.NewPolicy(ctx, s.iam, text)
-	later.Principal = r.Who
+	later.Principal = who
 	if err == nil && !bypass && s.iam.Authorize(ctx, p.Apply(later)) != nil {
 		err = errs.New(errs.Invalid, kms.MalformedPolicy,
 			"The new key policy will not allow you to update the key policy in the future.")

@@ -75,8 +75,10 @@ func (s *service) listKeyRotations(
 		e := model.RotationsListEntry{
 			KeyId: &k.ARN, KeyMaterialId: new(k.MaterialID(done.Version)), KeyMaterialState: new("NON_CURRENT"),
 		}
-		if done.Version == k.Versions {
+		if done.Version == k.Current {
 			e.KeyMaterialState = new("CURRENT")
+		} else if done.Version > k.Current {
+			e.KeyMaterialState = new("PENDING_ROTATION")
 		}
 		if done.Version > 1 { // version 1 is the original key material
 			e.RotationDate, e.RotationType = awsjson.Seconds(done.Time), new("ON_DEMAND")

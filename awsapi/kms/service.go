@@ -11,11 +11,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
+	"github.com/aureole-cloud/aureole/core/identity/region"
 )
 
 type service struct {
-	keys *kms.Service
-	iam  *iam.Service
+	keys    *kms.Service
+	iam     *iam.Service
+	regions *region.Service
+	peer    awsapi.Forwarder[*model.ReplicateKeyRequest]
 }
 
 // Service returns KMS.
@@ -24,7 +27,8 @@ func Service() awsapi.Service {
 }
 
 func open(env awsapi.Environment) (awshttp.Service, error) {
-	s := &service{env.KMS, env.IAM}
+	s := &service{keys: env.KMS, iam: env.IAM, regions: env.Regions}
+	s.servePeer(env)
 	tagging := awshttp.Tagging{Service: "kms", Action: tagAction}
 	actions := map[string]awsjson.Action{
 		"CreateKey":            awsjson.Do(s.findNewKey, s.createKey),
@@ -35,6 +39,8 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 		"DisableKey":           onKey(s, s.disableKey),
 		"ScheduleKeyDeletion":  awsjson.Do(s.findDeletion, s.scheduleKeyDeletion),
 		"CancelKeyDeletion":    onKey(s, s.cancelKeyDeletion),
+		"ReplicateKey":         awsjson.Do(s.findReplicated, s.replicateKey),
+		"UpdatePrimaryRegion":  awsjson.Do(s.findPrimary, s.updatePrimaryRegion),
 
 		"EnableKeyRotation":    awsjson.Do(s.findRotation, s.enableKeyRotation),
 		"DisableKeyRotation":   onKey(s, s.disableKeyRotation),

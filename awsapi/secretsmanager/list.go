@@ -103,6 +103,9 @@ func (f filter) match(s *secret.Secret) bool {
 	}
 	add("name", s.Name)
 	add("description", s.Description)
+	if s.Replication != nil {
+		add("primary-region", s.PrimaryRegion())
+	}
 	for key, value := range s.Tags {
 		add("tag-key", key)
 		add("tag-value", value)

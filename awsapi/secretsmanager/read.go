@@ -89,7 +89,7 @@ func (s *service) describe(of *secret.Secret) model.SecretListEntry {
 		ARN: new(s.secrets.ARN(of)), Name: &of.Name, Description: opt.NonZero(of.Description),
 		KmsKeyId: opt.NonZero(of.KeyID), CreatedDate: date(of.Created), LastChangedDate: date(of.Changed),
 		LastAccessedDate: date(of.Accessed), DeletedDate: date(of.Deleted),
-		SecretVersionsToStages: of.StagesByVersion(),
+		SecretVersionsToStages: of.StagesByVersion(), PrimaryRegion: opt.NonZero(of.PrimaryRegion()),
 	}
 	if of.Tags != nil {
 		e.Tags = encodeTags(tags.FromMap(of.Tags))
@@ -98,14 +98,16 @@ func (s *service) describe(of *secret.Secret) model.SecretListEntry {
 }
 
 func (s *service) describeSecret(
-	_ context.Context, c call, _ *model.DescribeSecretRequest,
+	ctx context.Context, c call, _ *model.DescribeSecretRequest,
 ) (*model.DescribeSecretResponse, error) {
 	e := s.describe(c.Secret)
+	replicas, err := s.replicationStatus(ctx, c.Secret)
 	return &model.DescribeSecretResponse{
 		ARN: e.ARN, Name: e.Name, Description: e.Description, KmsKeyId: e.KmsKeyId, Tags: e.Tags,
 		CreatedDate: e.CreatedDate, LastChangedDate: e.LastChangedDate, LastAccessedDate: e.LastAccessedDate,
 		DeletedDate: e.DeletedDate, VersionIdsToStages: e.SecretVersionsToStages,
-	}, nil
+		PrimaryRegion: e.PrimaryRegion, ReplicationStatus: replicas,
+	}, err
 }
 
 func listSecretVersionIDs(

@@ -32,18 +32,25 @@ type service struct {
 }
 
 func open(env awsapi.Environment) (awshttp.Service, error) {
-	s := &service{&secret.Service{Region: env.Region, Tables: env.Tables, IAM: env.IAM, KMS: env.KMS}, env.Router}
+	s := &service{&secret.Service{
+		Region: env.Region, Tables: env.Tables, IAM: env.IAM, KMS: env.KMS, Regions: env.Regions,
+	}, env.Router}
+	s.secrets.ServeReplicas()
 	actions := map[string]awsjson.Action{
 		"CreateSecret":             awsjson.Do(s.findNew, s.createSecret),
 		"UpdateSecret":             on(s, usable, s.updateSecret),
-		"PutSecretValue":           on(s, usable, s.putSecretValue),
-		"UpdateSecretVersionStage": on(s, usable, updateSecretVersionStage),
-		"DeleteSecret":             on(s, func(*secret.Secret) error { return nil }, s.deleteSecret),
+		"PutSecretValue":           on(s, s.writable, s.putSecretValue),
+		"UpdateSecretVersionStage": on(s, s.writable, updateSecretVersionStage),
+		"DeleteSecret":             on(s, s.deletable, s.deleteSecret),
 		"RestoreSecret":            on(s, exists, restoreSecret),
-		"RotateSecret":             on(s, usable, rotateSecret),
-		"CancelRotateSecret":       on(s, usable, cancelRotateSecret),
-		"TagResource":              on(s, usable, tagResource),
-		"UntagResource":            on(s, usable, untagResource),
+		"RotateSecret":             on(s, s.writable, rotateSecret),
+		"CancelRotateSecret":       on(s, s.writable, cancelRotateSecret),
+		"TagResource":              on(s, s.writable, tagResource),
+		"UntagResource":            on(s, s.writable, untagResource),
+
+		"ReplicateSecretToRegions":     on(s, s.writable, s.replicateSecretToRegions),
+		"RemoveRegionsFromReplication": on(s, s.writable, removeRegionsFromReplication),
+		"StopReplicationToReplica":     on(s, usable, s.stopReplicationToReplica),
 
 		"DescribeSecret":       on(s, exists, s.describeSecret),
 		"GetSecretValue":       on(s, usable, s.getSecretValue),
@@ -52,9 +59,9 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 		"BatchGetSecretValue":  awsjson.Do(findBatch, s.batchGetSecretValue),
 		"GetRandomPassword":    awsjson.Do(awsjson.OnAccount, getRandomPassword),
 
-		"PutResourcePolicy":      on(s, usable, s.putResourcePolicy),
+		"PutResourcePolicy":      on(s, s.writable, s.putResourcePolicy),
 		"GetResourcePolicy":      on(s, usable, s.getResourcePolicy),
-		"DeleteResourcePolicy":   on(s, usable, deleteResourcePolicy),
+		"DeleteResourcePolicy":   on(s, s.writable, deleteResourcePolicy),
 		"ValidateResourcePolicy": awsjson.Do(s.findValidated, s.validateResourcePolicy),
 	}
 	for name, action := range actions {
@@ -108,12 +115,16 @@ func (s *service) conditions(ctx context.Context, c call, in any) (tags.Conditio
 		}
 	}
 	set("SecretId", c.arn)
+	set("SecretPrimaryRegion", c.PrimaryRegion())
 	for _, member := range []string{"Name", "Description", "KmsKeyId", "VersionId", "VersionStage"} {
 		set(member, awshttp.Text(in, member))
 	}
 	switch in := in.(type) {
 	case *model.CreateSecretRequest:
 		tags.AddRequest(keys, decodeTags(in.Tags)...)
+		addReplicaConditions(keys, in.AddReplicaRegions, in.ForceOverwriteReplicaSecret)
+	case *model.ReplicateSecretToRegionsRequest:
+		addReplicaConditions(keys, in.AddReplicaRegions, in.ForceOverwriteReplicaSecret)
 	case *model.TagResourceRequest:
 		tags.AddRequest(keys, decodeTags(in.Tags)...)
 	case *model.UntagResourceRequest:

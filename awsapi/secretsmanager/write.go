@@ -22,6 +22,9 @@ func (s *service) findNew(ctx context.Context, r *awsjson.Request, in *model.Cre
 	if len(in.Tags) > 0 {
 		further = append(further, name+":TagResource")
 	}
+	if len(in.AddReplicaRegions) > 0 {
+		further = append(further, name+":ReplicateSecretToRegions")
+	}
 	c, err := s.find(ctx, r, in.Name, in, further...)
 	return c, cmp.Or(err, checkToken(in))
 }
@@ -48,6 +51,11 @@ func (s *service) createSecret(
 	if err := s.change(ctx, c, in.Description, in.KmsKeyId, v); err != nil {
 		return nil, err
 	}
+	status, err := s.addReplicas(ctx, c, in.AddReplicaRegions, in.ForceOverwriteReplicaSecret)
+	if err != nil {
+		return nil, err
+	}
+	out.ReplicationStatus = status
 	// Tagging also saves the new secret.
 	return out, c.Tag(c.tx, decodeTags(in.Tags), nil)
 }
@@ -65,6 +73,10 @@ func (s *service) updateSecret(
 	ctx context.Context, c call, in *model.UpdateSecretRequest,
 ) (*model.UpdateSecretResponse, error) {
 	v := secret.Value{ID: in.ClientRequestToken, Text: in.SecretString, Binary: in.SecretBinary}
+	// A replica has its own KMS key.
+	if err := s.writable(c.Secret); err != nil && (in.Description != nil || !v.Empty()) {
+		return nil, err
+	}
 	out := &model.UpdateSecretResponse{ARN: &c.arn, Name: &c.Name}
 	if !v.Empty() {
 		out.VersionId = &v.ID

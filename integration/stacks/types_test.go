@@ -25,6 +25,7 @@ func documented(t testing.TB) map[string][]string {
 
 func TestEveryTypeHasACase(t *testing.T) {
 	types := documented(t)
+	delete(types, "AWS::KMS::ReplicaKey") // needs a paired region; see integration/quick
 	for _, all := range readCases(t) {
 		for _, r := range all {
 			delete(types, r.kind)

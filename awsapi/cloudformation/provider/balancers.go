@@ -105,7 +105,7 @@ func balancerTypes() resources {
 		}),
 		v2 + "TrustStoreRevocation": {
 			service: "elbv2", id: "|{TrustStoreArn}", view: "TrustStoreRevocations={now.RevocationType=CRL}",
-			newID: func() string { return strconv.FormatInt(1<<32+rand.Int64N(1<<48), 10) },
+			newID: func(*job) string { return strconv.FormatInt(1<<32+rand.Int64N(1<<48), 10) },
 			prepare: func(j *job) {
 				if len(list(j.given["RevocationContents"])) != 1 {
 					j.fail("RevocationContents must have one item.")

@@ -27,7 +27,8 @@ func volumeTypes() resources {
 			},
 		},
 		"AWS::DLM::LifecyclePolicy": {
-			service: "dlm", newID: func() string { return ids.New("policy") }, view: "Arn={PolicyArn} -DefaultPolicy",
+			service: "dlm", newID: func(*job) string { return ids.New("policy") },
+			view:    "Arn={PolicyArn} -DefaultPolicy",
 			refused: "PolicyDetails.CrossRegionCopyConfiguration",
 			derive: func(j *job, p object) {
 				j.reset(p, "CreateInterval=1 RetainInterval=7 CopyTags=false ExtendDeletion=false "+
@@ -41,7 +42,7 @@ func volumeTypes() resources {
 			remove: calls{"DeleteLifecyclePolicy PolicyId={id}"},
 		},
 		"AWS::Rbin::Rule": {
-			service: "rbin", newID: func() string { return rand.Text()[:11] }, refused: "Status=available",
+			service: "rbin", newID: func(*job) string { return rand.Text()[:11] }, refused: "Status=available",
 			view:     "Arn={RuleArn} Ref={RuleArn} LockState|unlocked LockConfiguration={LockConfiguration.UnlockDelay}",
 			volatile: "LockState",
 			create:   calls{"CreateRule * -LockConfiguration LockConfiguration.UnlockDelay={LockConfiguration}"},

@@ -87,7 +87,8 @@ func identityTypes() resources {
 			"AddUserToGroup GroupName={item.Parent} UserName={item.Name}",
 			"RemoveUserFromGroup GroupName={item.Parent} UserName={item.Name}").resource("iam", "GroupName Users"),
 		"AWS::IAM::AccessKey": {
-			service: "iam", newID: func() string { return "AKIA" + rand.Text()[:16] }, imported: "-", handled: "Serial",
+			service: "iam", newID: func(*job) string { return "AKIA" + rand.Text()[:16] },
+			imported: "-", handled: "Serial",
 			// The secret is chosen and saved before the call, because IAM cannot return it again if the response is
 			// lost.
 			prepare: func(j *job) { j.Memo[memoSecret] = (rand.Text() + strings.ToLower(rand.Text()))[:40] },

@@ -3,6 +3,7 @@ package provider
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/google/uuid"
 
@@ -16,6 +17,8 @@ type keyProperties struct {
 	Enabled, EnableKeyRotation, BypassPolicyLockoutSafetyCheck *bool
 	PendingWindowInDays, RotationPeriodInDays                  *int
 	Tags                                                       []tag
+	MultiRegion                                                *bool
+	PrimaryKeyArn                                              string // of a replica key
 }
 
 func (p *keyProperties) enabled() bool { return opt.Or(p.Enabled, true) }
@@ -35,14 +38,16 @@ func (p *keyProperties) validWindow() bool {
 
 func (t tag) forKMS() kms.Tag { return kms.Tag{TagKey: t.Key, TagValue: &t.Value} }
 
-func keyResource() *resource {
-	checkWindow := func(j *job) { // check early; KMS sees the value only when the key is deleted
-		if !desired[keyProperties](j).validWindow() {
-			j.fail("PendingWindowInDays must be between 7 and 30.")
-		}
+// checkKeyWindow checks early, because KMS sees the value only when the key is deleted.
+func checkKeyWindow(j *job) {
+	if !desired[keyProperties](j).validWindow() {
+		j.fail("PendingWindowInDays must be between 7 and 30.")
 	}
+}
+
+func keyType(create func(*job, *keyProperties) string) typed[keyProperties, kms.KeyMetadata] {
 	return typed[keyProperties, kms.KeyMetadata]{
-		create: createKey, update: updateKey, remove: deleteKey,
+		create: create, update: updateKey, remove: deleteKey,
 		complete: func(j *job, want *keyProperties) { updateKeyState(j, &keyProperties{}, want) },
 		describe: func(j *job) *kms.KeyMetadata {
 			id := cmp.Or(j.ID, j.Memo[memoID])
@@ -51,19 +56,47 @@ func keyResource() *resource {
 		view: func(_ *job, k *kms.KeyMetadata) object {
 			return object{
 				"Arn": k.Arn, "KeyId": k.KeyId, "KeyState": k.KeyState, "Description": k.Description,
-				"Enabled": k.Enabled, "KeySpec": k.KeySpec, "KeyUsage": k.KeyUsage,
+				"Enabled": k.Enabled, "KeySpec": k.KeySpec, "KeyUsage": k.KeyUsage, "MultiRegion": k.MultiRegion,
 			}
 		},
-	}.resource(resource{
-		service: "kms", newID: uuid.NewString, state: "KeyState", immutable: "KeySpec KeyUsage",
-		refused: "MultiRegion=false Origin=AWS_KMS", prepare: checkWindow, updating: checkWindow, observe: observeKey,
+	}
+}
+
+func keyResource() *resource {
+	return keyType(createKey).resource(resource{
+		service: "kms", newID: newKeyID, state: "KeyState", immutable: "KeySpec KeyUsage MultiRegion",
+		refused: "Origin=AWS_KMS", prepare: checkKeyWindow, updating: checkKeyWindow, observe: observeKey,
 	})
+}
+
+func newKeyID(j *job) string {
+	if opt.Value(desired[keyProperties](j).MultiRegion) {
+		return "mrk-" + strings.ReplaceAll(uuid.NewString(), "-", "")
+	}
+	return uuid.NewString()
+}
+
+func replicaKeyResource() *resource {
+	return keyType(replicateKey).resource(resource{
+		service: "kms", id: "{KeyId}", state: "KeyState",
+		derive:  func(_ *job, p object) { p["KeyId"] = after(p["PrimaryKeyArn"], ":key/") },
+		prepare: checkKeyWindow, updating: checkKeyWindow, observe: observeKey,
+	})
+}
+
+// replicateKey makes a call that KMS forwards to the primary key's region.
+func replicateKey(j *job, p *keyProperties) string {
+	j.call(&kms.ReplicateKeyRequest{
+		KeyId: p.PrimaryKeyArn, ReplicaRegion: text(j.value("{region}")), Description: p.Description,
+		Policy: p.KeyPolicy, Tags: opt.Map(p.Tags, tag.forKMS),
+	})
+	return j.Memo[memoID]
 }
 
 func createKey(j *job, p *keyProperties) string {
 	request := &kms.CreateKeyRequest{
 		Description: p.Description, Policy: p.KeyPolicy, KeySpec: p.KeySpec, KeyUsage: p.KeyUsage,
-		BypassPolicyLockoutSafetyCheck: p.BypassPolicyLockoutSafetyCheck,
+		BypassPolicyLockoutSafetyCheck: p.BypassPolicyLockoutSafetyCheck, MultiRegion: p.MultiRegion,
 	}
 	for _, t := range p.Tags {
 		request.Tags = append(request.Tags, t.forKMS())

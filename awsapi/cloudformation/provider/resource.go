@@ -24,11 +24,11 @@ type resource struct {
 	tags    string // the property with the tags, if it is not Tags
 
 	// Each type sets one of the following, so that a resource can be found again if its create response is lost.
-	id     string         // an expression for the physical id
-	newID  func() string  // generates the id in advance; package preset passes it to the service
-	find   string         // a call whose result is the id
-	locate func(*job) any // like find
-	tagged string         // the EC2 resource type; the resource is found by its stack tags
+	id     string            // an expression for the physical id
+	newID  func(*job) string // generates the id in advance; package preset passes it to the service
+	find   string            // a call whose result is the id
+	locate func(*job) any    // like find
+	tagged string            // the EC2 resource type; the resource is found by its stack tags
 
 	unique string // with find or locate: an expression whose value is unique to the resource
 

@@ -9,8 +9,10 @@ import (
 // secretTypes declares the KMS, SSM and Secrets Manager resource types, in the call notation of doc.go.
 func secretTypes() resources {
 	const parameter = "ResourceType=Parameter ResourceId={id}"
+	const removeReplica = "RemoveRegionsFromReplication SecretId={id} RemoveReplicaRegions="
 	return resources{
-		"AWS::KMS::Key": keyResource(),
+		"AWS::KMS::Key":        keyResource(),
+		"AWS::KMS::ReplicaKey": replicaKeyResource(),
 		"AWS::KMS::Alias": {
 			service: "kms", id: "{AliasName}",
 			create:  calls{"CreateAlias *"},
@@ -60,9 +62,14 @@ func secretTypes() resources {
 			create: calls{"CreateSecret * ClientRequestToken=stack-{step} > ARN"},
 			update: append(tagCalls("TagResource", "UntagResource", "SecretId={id}"),
 				"UpdateSecret SecretId={id} Description|", "UpdateSecret SecretId={id} KmsKeyId|",
-				"UpdateSecret SecretId={id} ClientRequestToken=stack-{step} SecretString if={SecretString}"),
-			read:   calls{"DescribeSecret SecretId={id}"},
-			remove: calls{"DeleteSecret SecretId={id} ForceDeleteWithoutRecovery=true"},
+				"UpdateSecret SecretId={id} ClientRequestToken=stack-{step} SecretString if={SecretString}",
+				removeReplica+"{item.Region} removed=ReplicaRegions ignore=InvalidParameter",
+				"ReplicateSecretToRegions SecretId={id} added=ReplicaRegions AddReplicaRegions={items}"),
+			read: calls{"DescribeSecret SecretId={id}"},
+			remove: calls{
+				removeReplica + "{item.Region} each={ReplicaRegions} ignore=InvalidParameter",
+				"DeleteSecret SecretId={id} ForceDeleteWithoutRecovery=true",
+			},
 		},
 		"AWS::SecretsManager::ResourcePolicy": {
 			service: "secretsmanager", id: "{SecretId}",

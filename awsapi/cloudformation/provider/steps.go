@@ -25,7 +25,8 @@ const (
 	busyStates = "pending creating provisioning attaching associating modifying submitted initiating-request " +
 		"stopping create-in-progress modify-in-progress"
 	failedStates = "failed error shutting-down deleting rejected create-failed"
-	goneStates   = "deleted terminated detached disassociated cancelled expired delete-complete pendingdeletion"
+	goneStates   = "deleted terminated detached disassociated cancelled expired delete-complete pendingdeletion " +
+		"pendingreplicadeletion"
 )
 
 func (j *job) state(description object) string {
@@ -51,7 +52,7 @@ func (j *job) prepare() {
 	}
 	switch {
 	case kind.newID != nil:
-		j.Memo[memoID] = kind.newID() + text(j.value(kind.id))
+		j.Memo[memoID] = kind.newID(j) + text(j.value(kind.id))
 		return
 	case kind.id != "":
 		j.Memo[memoID] = text(j.value(kind.id))

@@ -36,6 +36,7 @@ func Inputs() (requests map[string]any, names map[string]string, unsupported map
 		"ListRetirableGrants":                 (*ListRetirableGrantsRequest)(nil),
 		"PutKeyPolicy":                        (*PutKeyPolicyRequest)(nil),
 		"ReEncrypt":                           (*ReEncryptRequest)(nil),
+		"ReplicateKey":                        (*ReplicateKeyRequest)(nil),
 		"RetireGrant":                         (*RetireGrantRequest)(nil),
 		"RevokeGrant":                         (*RevokeGrantRequest)(nil),
 		"RotateKeyOnDemand":                   (*RotateKeyOnDemandRequest)(nil),
@@ -45,6 +46,7 @@ func Inputs() (requests map[string]any, names map[string]string, unsupported map
 		"UntagResource":                       (*UntagResourceRequest)(nil),
 		"UpdateAlias":                         (*UpdateAliasRequest)(nil),
 		"UpdateKeyDescription":                (*UpdateKeyDescriptionRequest)(nil),
+		"UpdatePrimaryRegion":                 (*UpdatePrimaryRegionRequest)(nil),
 		"Verify":                              (*VerifyRequest)(nil),
 		"VerifyMac":                           (*VerifyMacRequest)(nil),
 	}

@@ -482,6 +482,23 @@ type ReEncryptResponse struct {
 	DestinationKeyMaterialId       *string `json:"DestinationKeyMaterialId,omitzero"`
 }
 
+// ReplicateKeyRequest is the structure of that name in the API model.
+type ReplicateKeyRequest struct {
+	KeyId                          string  `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
+	ReplicaRegion                  string  `json:"ReplicaRegion,omitzero" check:"required,min=1,max=32"`
+	Policy                         string  `json:"Policy,omitzero" check:"min=1,max=131072"`
+	BypassPolicyLockoutSafetyCheck *bool   `json:"BypassPolicyLockoutSafetyCheck,omitzero"`
+	Description                    *string `json:"Description,omitzero" check:"max=8192"`
+	Tags                           []Tag   `json:"Tags,omitzero"`
+}
+
+// ReplicateKeyResponse is the structure of that name in the API model.
+type ReplicateKeyResponse struct {
+	ReplicaKeyMetadata *KeyMetadata `json:"ReplicaKeyMetadata,omitzero"`
+	ReplicaPolicy      *string      `json:"ReplicaPolicy,omitzero"`
+	ReplicaTags        []Tag        `json:"ReplicaTags,omitzero"`
+}
+
 // RetireGrantRequest is the structure of that name in the API model.
 type RetireGrantRequest struct {
 	GrantToken string `json:"GrantToken,omitzero" check:"min=1,max=8192"`
@@ -579,6 +596,12 @@ type UpdateAliasRequest struct {
 type UpdateKeyDescriptionRequest struct {
 	KeyId       string  `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
 	Description *string `json:"Description,omitzero" check:"required,max=8192"`
+}
+
+// UpdatePrimaryRegionRequest is the structure of that name in the API model.
+type UpdatePrimaryRegionRequest struct {
+	KeyId         string `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
+	PrimaryRegion string `json:"PrimaryRegion,omitzero" check:"required,min=1,max=32"`
 }
 
 // VerifyMacRequest is the structure of that name in the API model.

@@ -42,14 +42,15 @@ type CancelRotateSecretResponse struct {
 
 // CreateSecretRequest is the structure of that name in the API model.
 type CreateSecretRequest struct {
-	Name                        string  `json:"Name,omitzero" check:"required,min=1,max=512"`
-	ClientRequestToken          string  `json:"ClientRequestToken,omitzero" check:"min=32,max=64"`
-	Description                 *string `json:"Description,omitzero" check:"max=2048"`
-	KmsKeyId                    *string `json:"KmsKeyId,omitzero" check:"max=2048"`
-	SecretBinary                []byte  `json:"SecretBinary,omitzero" check:"min=1,max=65536"`
-	SecretString                string  `json:"SecretString,omitzero" check:"min=1,max=65536"`
-	Tags                        []Tag   `json:"Tags,omitzero"`
-	ForceOverwriteReplicaSecret *bool   `json:"ForceOverwriteReplicaSecret,omitzero"`
+	Name                        string              `json:"Name,omitzero" check:"required,min=1,max=512"`
+	ClientRequestToken          string              `json:"ClientRequestToken,omitzero" check:"min=32,max=64"`
+	Description                 *string             `json:"Description,omitzero" check:"max=2048"`
+	KmsKeyId                    *string             `json:"KmsKeyId,omitzero" check:"max=2048"`
+	SecretBinary                []byte              `json:"SecretBinary,omitzero" check:"min=1,max=65536"`
+	SecretString                string              `json:"SecretString,omitzero" check:"min=1,max=65536"`
+	Tags                        []Tag               `json:"Tags,omitzero"`
+	AddReplicaRegions           []ReplicaRegionType `json:"AddReplicaRegions,omitzero" check:"min=1"`
+	ForceOverwriteReplicaSecret *bool               `json:"ForceOverwriteReplicaSecret,omitzero"`
 }
 
 // CreateSecretResponse is the structure of that name in the API model.
@@ -259,6 +260,37 @@ type PutSecretValueResponse struct {
 	VersionStages []string `json:"VersionStages,omitzero"`
 }
 
+// RemoveRegionsFromReplicationRequest is the structure of that name in the API model.
+type RemoveRegionsFromReplicationRequest struct {
+	SecretId             string   `json:"SecretId,omitzero" check:"required,min=1,max=2048"`
+	RemoveReplicaRegions []string `json:"RemoveReplicaRegions,omitzero" check:"required,min=1"`
+}
+
+// RemoveRegionsFromReplicationResponse is the structure of that name in the API model.
+type RemoveRegionsFromReplicationResponse struct {
+	ARN               *string                 `json:"ARN,omitzero"`
+	ReplicationStatus []ReplicationStatusType `json:"ReplicationStatus,omitzero"`
+}
+
+// ReplicaRegionType is the structure of that name in the API model.
+type ReplicaRegionType struct {
+	Region   string  `json:"Region,omitzero" check:"min=1,max=128"`
+	KmsKeyId *string `json:"KmsKeyId,omitzero" check:"max=2048"`
+}
+
+// ReplicateSecretToRegionsRequest is the structure of that name in the API model.
+type ReplicateSecretToRegionsRequest struct {
+	SecretId                    string              `json:"SecretId,omitzero" check:"required,min=1,max=2048"`
+	AddReplicaRegions           []ReplicaRegionType `json:"AddReplicaRegions,omitzero" check:"required,min=1"`
+	ForceOverwriteReplicaSecret *bool               `json:"ForceOverwriteReplicaSecret,omitzero"`
+}
+
+// ReplicateSecretToRegionsResponse is the structure of that name in the API model.
+type ReplicateSecretToRegionsResponse struct {
+	ARN               *string                 `json:"ARN,omitzero"`
+	ReplicationStatus []ReplicationStatusType `json:"ReplicationStatus,omitzero"`
+}
+
 // ReplicationStatusType is the structure of that name in the API model.
 type ReplicationStatusType struct {
 	Region           *string       `json:"Region,omitzero"`
@@ -344,6 +376,16 @@ type SecretVersionsListEntry struct {
 	LastAccessedDate *awsjson.Time `json:"LastAccessedDate,omitzero"`
 	CreatedDate      *awsjson.Time `json:"CreatedDate,omitzero"`
 	KmsKeyIds        []string      `json:"KmsKeyIds,omitzero"`
+}
+
+// StopReplicationToReplicaRequest is the structure of that name in the API model.
+type StopReplicationToReplicaRequest struct {
+	SecretId string `json:"SecretId,omitzero" check:"required,min=1,max=2048"`
+}
+
+// StopReplicationToReplicaResponse is the structure of that name in the API model.
+type StopReplicationToReplicaResponse struct {
+	ARN *string `json:"ARN,omitzero"`
 }
 
 // Tag is the structure of that name in the API model.

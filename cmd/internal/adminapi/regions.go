@@ -27,6 +27,7 @@ type Pairing struct {
 type SharingChange struct {
 	Replace bool  `json:"replace,omitempty"` // for the verb "follow"
 	Seconds int32 `json:"seconds,omitempty"` // for the verb "unlock"
+	Off     bool  `json:"off,omitempty"`     // for the verb "replicate"
 	// DeleteMarkers is "send" or "discard", for the verbs "share" and "follow" while delete markers wait.
 	DeleteMarkers string `json:"deleteMarkers,omitempty"`
 }
@@ -44,6 +45,9 @@ type regionLimit struct {
 
 func (h *handler) regionStatus(r *http.Request) (any, error) {
 	s := PairStatus{Status: h.Regions.Status(r.Context())}
+	if r.URL.Query().Get("losses") == "true" {
+		h.Regions.AddLosses(r.Context(), &s.Status)
+	}
 	var err error
 	if s.RecoveryPoints, err = h.Objects.Replication.RecoveryPoints(r.Context()); err != nil {
 		s.RecoveryPointsProblem = err.Error() // cutting the pair and failing over must work without the object index
@@ -99,18 +103,25 @@ func (h *handler) changeSharing(r *http.Request) (any, error) {
 		return nil, h.Regions.ReplicateAccount(ctx, id, c.Replace)
 	case "home":
 		return nil, h.Regions.MakeHome(ctx, id)
+	case "replicate":
+		return nil, h.Regions.SetBucketReplication(ctx, id, !c.Off)
 	case "unlock":
 		return nil, h.Regions.LiftGuard(ctx, id, time.Duration(c.Seconds)*time.Second)
 	case "unshare":
 		return nil, h.Regions.Unshare(ctx, id)
 	}
 	return nil, errs.New(errs.NotFound, "",
-		"the action for a shared account must be share, follow, home, unlock or unshare")
+		"the action for a shared account must be share, follow, home, replicate, unlock or unshare")
 }
 
 // RegionStatus returns the state of the region pair.
 func (c *Client) RegionStatus(ctx context.Context) (s PairStatus, err error) {
 	return s, c.call(ctx, http.MethodGet, "region", nil, &s)
+}
+
+// RegionLosses is like RegionStatus, and adds what a failover would lose.
+func (c *Client) RegionLosses(ctx context.Context) (s PairStatus, err error) {
+	return s, c.call(ctx, http.MethodGet, "region?losses=true", nil, &s)
 }
 
 // CreateRegionToken returns a token for PairRegion in another region.
@@ -135,7 +146,7 @@ func (c *Client) SetRegionLimit(ctx context.Context, limit int64) error {
 	return c.call(ctx, http.MethodPut, "region/limit", regionLimit{limit}, nil)
 }
 
-// ChangeSharing changes how an account is shared. verb is share, follow, home, unlock or unshare.
+// ChangeSharing changes how an account is shared. verb is share, follow, home, replicate, unlock or unshare.
 func (c *Client) ChangeSharing(ctx context.Context, account, verb string, change SharingChange) error {
 	return c.call(ctx, http.MethodPost, "region/accounts/"+url.PathEscape(account)+"/"+verb, change, nil)
 }

@@ -80,7 +80,7 @@ func Routes() []Route {
 		route("SetRingMovement", "PUT ring/movement", Operator, h.setMovement),
 		route("ChangeDevice", "POST ring/devices/{id}/{verb}", Operator, h.changeDevice),
 		route("RemoveDevice", "DELETE ring/devices/{id}", Operator, h.removeDevice),
-		route("GetRegion", "GET region", Operator, h.regionStatus),
+		route("GetRegion", "GET region?losses", Operator, h.regionStatus),
 		route("SetRegionLimit", "PUT region/limit", Operator, h.setRegionLimit),
 		route("ListTasks", "GET tasks", Operator, h.listTasks),
 		route("RunTask", "POST tasks/{name}?wait", Operator, h.runTask),

@@ -23,12 +23,15 @@ func (p *program) region() *cobra.Command {
 	}
 	addRemoteFlags(c)
 	var asJSON bool
-	status := p.call("status", "Show the paired region, the shared accounts and the recovery points", 0, "",
+	status := p.call("status", "Show the shared accounts, the recovery points, and what a failover would lose", 0, "",
 		func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) {
 			if asJSON {
-				return cl.RegionStatus(ctx)
+				return cl.RegionLosses(ctx)
 			}
-			return nil, p.printPair(ctx, cl)
+			if err := p.printPair(ctx, cl); err != nil {
+				return nil, err
+			}
+			return nil, p.printLosses(ctx, cl)
 		})
 	status.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	c.AddCommand(p.regionToken(), p.regionPair(), status,
@@ -87,11 +90,34 @@ func (p *program) sharingCommands() []*cobra.Command {
 	unlock := verb("unlock",
 		"Temporarily allow a shared account to remove legal holds, bypass governance retention and change KMS keys")
 	unlock.Flags().DurationVar(&lifted, "for", time.Hour, "`duration`, at most 24h; 0 restores the guard now")
+	replicate := verb("replicate",
+		"Replicate all buckets of a shared account with their settings; run it in both regions")
+	replicate.Flags().BoolVar(&change.Off, "off", false, "stop replicating them; both regions keep their buckets")
 	return []*cobra.Command{
-		share, follow, unlock,
+		share, follow, replicate, unlock,
 		verb("home", "Make this region a shared account's home region, even while the other region is down"),
 		verb("unshare", "Stop sharing an account and remove its lock guard; the account and its data are kept"),
 	}
+}
+
+func (p *program) printLosses(ctx context.Context, cl *adminapi.Client) error {
+	s, err := cl.RegionLosses(ctx)
+	if err != nil {
+		return err
+	}
+	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
+	for _, a := range s.Accounts {
+		if a.ReplicatesBuckets {
+			fmt.Fprintf(w, "\nBucket replication is on for the account %s.\n", a.ID)
+		}
+		for i, l := range a.Losses {
+			if i == 0 || a.Losses[i-1].Region != l.Region {
+				fmt.Fprintf(w, "\nIf %s failed now, the account %s would lose:\n", l.Region, a.ID)
+			}
+			fmt.Fprintf(w, "  %s\t%s\n", l.Resource, l.Reason)
+		}
+	}
+	return w.Flush()
 }
 
 func addReachFlags(c *cobra.Command, r *region.Reach) {

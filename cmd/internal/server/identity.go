@@ -49,6 +49,7 @@ func (s *Server) openKeys(ctx context.Context) (err error) {
 	s.identity.kms, err = kms.Open(ctx, kms.Config{
 		Store: s.store, Sealer: s.identity.sealer, Region: s.cfg.Region, Logger: s.log.With("part", "kms"),
 		Controllers: &s.controllers, Delegate: s.node.Secrets(), Pauses: s.accounts.closed.Pauses(),
+		Regions: s.identity.regions,
 	})
 	if err != nil {
 		return err

@@ -69,10 +69,31 @@ const Details = ({ peer, problem, limit, accounts, recoveryPoints }: Pair) => (
   </>
 );
 
+interface Losses {
+  accounts: { id: string; losses?: { region: string; resource: string; reason: string }[] }[];
+}
+
+const LossTable = ({ accounts }: Losses) => (
+  <ResourceTable
+    title="What a failover would lose"
+    rows={accounts.flatMap(({ id, losses }) => (losses ?? []).map((loss, n) => ({ ...loss, account: id, n })))}
+    id={(loss) => `${loss.account}/${loss.n}`}
+    columns={{
+      Resource: (loss) => capitalize(loss.resource),
+      Account: (loss) => <AccountLink value={loss.account} />,
+      'Only in': (loss) => loss.region,
+      Reason: (loss) => capitalize(loss.reason),
+    }}
+  />
+);
+
 export const PairedRegion = () => (
   <Page title="Paired region" description="Pair regions with aureole region, on a server.">
     <Load call={command<Pair>(['region', 'status'], 'GET', '/region')} refresh={live}>
       {(pair) => <Details {...pair} />}
+    </Load>
+    <Load call={command<Losses>(['region', 'status'], 'GET', '/region?losses=true')}>
+      {(all) => <LossTable {...all} />}
     </Load>
   </Page>
 );

@@ -12,6 +12,7 @@ import (
 // change applies fn to a key and stores the result.
 func (s *Service) change(ctx context.Context, account, name string, fn func(*key) error) (Key, error) {
 	var changed *key
+	var shared bool // a property that the related key shares has changed
 	err := s.commit(ctx, func(b *kv.Batch) error {
 		k, err := s.resolve(ctx, account, name)
 		if err != nil {
@@ -22,10 +23,14 @@ func (s *Service) change(ctx context.Context, account, name string, fn func(*key
 			return err
 		}
 		changed.put(b)
+		shared = k.Link != "" && changed.sharedVersion() != k.sharedVersion()
 		return nil
 	})
 	if err != nil {
 		return Key{}, err
+	}
+	if shared {
+		s.syncNow(ctx, changed)
 	}
 	return s.describe(changed), nil
 }

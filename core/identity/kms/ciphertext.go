@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/google/uuid"
 
@@ -16,8 +17,9 @@ import (
 // The ciphertext of a symmetric key is format (1 byte, 2) | id of the key (16 bytes) | version of the material (2
 // bytes) | nonce | data | tag. The ciphertext of an RSA key is plain OAEP, and does not name its key.
 const (
-	ciphertextFormat = 2
-	ciphertextHead   = 19
+	ciphertextFormat  = 2
+	multiRegionFormat = 3 // the same, for a key whose id begins with mrk-
+	ciphertextHead    = 19
 )
 
 // Encrypt encrypts a client's data. Decrypt needs the same algorithm and encryption context.
@@ -28,12 +30,15 @@ func (s *Service) Encrypt(k Key, u Use, plain []byte) ([]byte, error) {
 	if !k.IsSymmetric() {
 		return encryptRSA(k, u.Algorithm, plain)
 	}
-	raw, err := uuid.Parse(k.ID)
+	raw, err := uuid.Parse(strings.TrimPrefix(k.ID, multiRegionPrefix))
 	if err != nil {
 		return nil, notFound("Invalid keyId '%s'", k.ID)
 	}
-	version := len(k.key.materials)
+	version := k.Current
 	head := binary.BigEndian.AppendUint16(append([]byte{ciphertextFormat}, raw[:]...), uint16(version))
+	if isMultiRegion(k.ID) {
+		head[0] = multiRegionFormat
+	}
 	return k.key.materials[version-1].Seal(head, nil, plain, additionalData(head, u.Context)), nil
 }
 
@@ -65,7 +70,7 @@ func decryptRSA(k Key, algorithm string, ciphertext []byte) ([]byte, error) {
 
 // VersionOf returns the version of the material that the ciphertext of a symmetric key names, or 0.
 func VersionOf(ciphertext []byte) int {
-	if len(ciphertext) < ciphertextHead || ciphertext[0] != ciphertextFormat {
+	if len(ciphertext) < ciphertextHead || ciphertext[0] != ciphertextFormat && ciphertext[0] != multiRegionFormat {
 		return 0
 	}
 	return int(binary.BigEndian.Uint16(ciphertext[17:]))
@@ -73,10 +78,14 @@ func VersionOf(ciphertext []byte) int {
 
 // KeyOf returns the key that the ciphertext of a symmetric key names.
 func (s *Service) KeyOf(ctx context.Context, ciphertext []byte) (Key, error) {
-	if len(ciphertext) < ciphertextHead || ciphertext[0] != ciphertextFormat {
+	if VersionOf(ciphertext) == 0 {
 		return Key{}, invalidCiphertext()
 	}
-	k, err := s.key(ctx, uuid.UUID(ciphertext[1:17]).String())
+	id := uuid.UUID(ciphertext[1:17]).String()
+	if ciphertext[0] == multiRegionFormat {
+		id = MultiRegionID(id)
+	}
+	k, err := s.key(ctx, id)
 	if err != nil {
 		return Key{}, err
 	}
@@ -95,8 +104,12 @@ func (s *Service) Decrypt(k Key, u Use, ciphertext []byte) ([]byte, error) {
 	if version < 1 || version > len(k.key.materials) {
 		return nil, invalidCiphertext()
 	}
-	plain, err := k.key.materials[version-1].Open(nil, nil, ciphertext[ciphertextHead:],
-		additionalData(ciphertext[:ciphertextHead], u.Context))
+	sealed, bound := ciphertext[ciphertextHead:], additionalData(ciphertext[:ciphertextHead], u.Context)
+	plain, err := k.key.materials[version-1].Open(nil, nil, sealed, bound)
+	// The other region may number the materials differently; see mergeMaterials.
+	for i := 0; err != nil && isMultiRegion(k.ID) && i < len(k.key.materials); i++ {
+		plain, err = k.key.materials[i].Open(nil, nil, sealed, bound)
+	}
 	if err != nil {
 		return nil, invalidCiphertext()
 	}

@@ -105,9 +105,9 @@ func (s *Service) Seal(ctx context.Context, id string, data *DataKey, context []
 	return k.seal(data, context), nil
 }
 
-// seal encrypts a data key with the newest material of k.
+// seal encrypts a data key with the current material of k.
 func (k *key) seal(data *DataKey, context []byte) []byte {
-	version := len(k.materials)
+	version := k.current()
 	out := append(make([]byte, 0, sealedHead+12+KeySize+16), sealedFormat)
 	out = binary.BigEndian.AppendUint16(out, uint16(version))
 	return k.materials[version-1].Seal(out, nil, data[:], context)

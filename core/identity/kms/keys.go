@@ -37,6 +37,11 @@ type Key struct {
 	RotationDays int       // period of automatic rotation, or 0
 	NextRotation time.Time
 
+	Current     int    // version of the material that encrypts
+	Related     string // region of the related multi-Region key, or ""
+	Replica     bool
+	WaitingDays int // if not 0, the deletion waits for that of the replica key, and then for this many days
+
 	key    *key
 	region string
 }
@@ -59,6 +64,7 @@ func (s *Service) describe(k *key) Key {
 		Rotated: time.Unix(k.Materials[len(k.Materials)-1].Created, 0).UTC(), Versions: len(k.Materials),
 		Deletion: unix(k.Deletion), RotationDays: k.RotationDays, NextRotation: unix(k.NextRotation), key: k,
 		region: s.region, Type: k.keyType(),
+		Current: k.current(), Related: s.relatedRegion(k), Replica: s.isReplica(k), WaitingDays: k.WaitingDays,
 	}
 	if k.Account != "" {
 		out.ARN = s.ARN(k.Account, k.id)
@@ -129,18 +135,34 @@ type NewKey struct {
 	Description string
 	Policy      Policy // zero means the default
 	Tags        map[string]string
+	MultiRegion bool
+}
+
+func (n *NewKey) record(t Type) keyRecord {
+	rec := keyRecord{
+		Account: n.Account, Description: n.Description, Shared: n.Shared, Policy: n.Policy.text, Named: n.Policy.named,
+		Tags: n.Tags, LastUsed: time.Now().Unix(),
+	}
+	if !t.IsSymmetric() {
+		rec.Spec, rec.Usage = t.Spec, t.Usage
+	}
+	return rec
 }
 
 // maxDescription is AWS's limit.
 const maxDescription = 8192
 
+func checkDescription(text string) error {
+	if utf8.RuneCountInString(text) > maxDescription {
+		return invalid("A description can have at most %d characters", maxDescription)
+	}
+	return nil
+}
+
 // CreateKey creates a key.
 func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
-	if err := iam.CheckAccountID(n.Account); err != nil {
+	if err := cmp.Or(iam.CheckAccountID(n.Account), checkDescription(n.Description)); err != nil {
 		return Key{}, err
-	}
-	if utf8.RuneCountInString(n.Description) > maxDescription {
-		return Key{}, invalid("A description can have at most %d characters", maxDescription)
 	}
 	if n.Alias != "" {
 		if !strings.HasPrefix(n.Alias, aliasPrefix) {
@@ -154,24 +176,21 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 	if err := checkTags(n.Tags); err != nil {
 		return Key{}, err
 	}
-	rec := keyRecord{
-		Account: n.Account, Description: n.Description, Shared: n.Shared, Policy: n.Policy.text, Named: n.Policy.named,
-		Tags: n.Tags, LastUsed: time.Now().Unix(),
-	}
 	t := n.Type.WithDefaults()
 	of, err := t.check()
 	if err != nil {
 		return Key{}, err
-	}
-	if !t.IsSymmetric() {
-		rec.Spec, rec.Usage = t.Spec, t.Usage
 	}
 	material, err := s.generate(ctx, n.Account, of)
 	if err != nil {
 		return Key{}, err
 	}
 	// The context may supply the id in advance; see package preset.
-	k, err := s.create(ctx, cmp.Or(preset.Of(ctx).ID, newID()), rec, n.Alias, material)
+	id := cmp.Or(preset.Of(ctx).ID, newID())
+	if n.MultiRegion {
+		id = MultiRegionID(id)
+	}
+	k, err := s.create(ctx, id, n.record(t), n.Alias, material)
 	if errors.Is(err, kv.ErrConditionFailed) {
 		return Key{}, errs.New(errs.Exists, AlreadyExists, "An alias with the name %s already exists", n.Alias)
 	}
@@ -207,7 +226,9 @@ func (s *Service) makeManaged(ctx context.Context, account, id, alias string) (*
 // create stores a new key. It returns kv.ErrConditionFailed if the id or the alias exists.
 func (s *Service) create(ctx context.Context, id string, rec keyRecord, alias string, material []byte) (*key, error) {
 	rec.Created = time.Now().Unix()
-	rec.Materials = []materialRecord{s.sealMaterial(id, 1, material)}
+	if material != nil { // a replica key comes with its materials
+		rec.Materials = []materialRecord{s.sealMaterial(id, 1, material)}
+	}
 	var b kv.Batch
 	if !rec.Managed {
 		b.IfCounterAtMost(countRow(rec.Account), MaxKeys)

@@ -67,16 +67,20 @@ func (k *key) checkRotatable() error {
 	return nil
 }
 
+func tooManyRotations() error {
+	return errs.New(errs.Limit, LimitExceeded, "The key has reached the maximum number of rotations.")
+}
+
 func (s *Service) rotate(k *key, automatic bool) error {
-	if err := k.checkRotatable(); err != nil {
+	if err := cmp.Or(k.checkRotatable(), s.checkNotReplica(k)); err != nil {
 		return err
 	}
-	if len(k.Materials) >= math.MaxUint16 {
-		return errs.New(errs.Limit, LimitExceeded, "The key has reached the maximum number of rotations.")
+	if len(k.Materials) >= math.MaxUint16 || isMultiRegion(k.id) && len(k.Materials) >= maxSharedMaterials {
+		return tooManyRotations()
 	}
 	material := NewDataKey()
 	m := s.sealMaterial(k.id, len(k.Materials)+1, material[:])
-	m.Automatic = automatic
+	m.Automatic, m.Pending = automatic, s.hasReplica(k)
 	k.Materials = append(k.Materials, m)
 	return nil
 }
@@ -92,7 +96,8 @@ func (s *Service) SetRotation(ctx context.Context, of Key, days int) error {
 		default:
 			k.RotationDays, k.NextRotation = days, time.Now().Unix()+int64(days)*day
 		}
-		return cmp.Or(s.checkEnabled(k), k.checkRotatable())
+		k.changeShared()
+		return cmp.Or(s.checkEnabled(k), k.checkRotatable(), s.checkNotReplica(k))
 	})
 }
 
@@ -102,6 +107,9 @@ func (s *Service) ScheduleDeletion(ctx context.Context, of Key, days int) (Key, 
 		err := s.checkNotPending(k)
 		// Latest is the upper bound of the current time, so clock skew cannot shorten the waiting period.
 		k.Disabled, k.Deletion = true, kv.TimeOf(s.store).Latest.Unix()+int64(days)*day
+		if s.hasReplica(k) {
+			k.WaitingDays = days
+		}
 		return err
 	})
 }
@@ -112,7 +120,7 @@ func (s *Service) CancelDeletion(ctx context.Context, of Key) error {
 		if k.Deletion == 0 {
 			return errs.New(errs.Invalid, InvalidState, "%s is not pending deletion.", of.ARN)
 		}
-		k.Deletion = 0
+		k.Deletion, k.WaitingDays = 0, 0
 		return nil
 	})
 }
@@ -141,13 +149,21 @@ func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 			return nil
 		}
 		var b kv.Batch
-		if k.Deletion != 0 {
+		switch {
+		case k.WaitingDays != 0 && s.hasReplica(k), k.Deletion == 0 && s.isReplica(k):
+			return nil // the other region acts first
+		case k.WaitingDays != 0:
+			s.startWaitingPeriod(k)
+			k.put(&b)
+		case k.Deletion != 0:
 			k.remove(&b)
-		} else {
+			defer s.syncNow(ctx, k)
+		default:
 			if err := s.rotate(k, true); err != nil {
 				return err
 			}
 			k.NextRotation = now.Unix() + int64(k.RotationDays)*day
+			k.changeShared()
 			k.put(&b)
 		}
 		defer s.clearCache()

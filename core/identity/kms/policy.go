@@ -157,17 +157,22 @@ func (k *Key) Request(u Use) iam.Request {
 	return q
 }
 
-// Conditions returns the condition keys that are the same for all keys of a type.
-func Conditions(who *iam.Principal, t Type) map[string][]string {
-	return map[string][]string{
+// Conditions returns the condition keys that are the same for all keys of a type. multiRegion is the result of
+// [Key.MultiRegionType].
+func Conditions(who *iam.Principal, t Type, multiRegion string) map[string][]string {
+	c := map[string][]string{
 		"kms:calleraccount": {who.AccountID}, "kms:keyorigin": {"AWS_KMS"}, "kms:multiregion": {"false"},
 		"kms:keyspec": {t.Spec}, "kms:customermasterkeyspec": {t.Spec},
 		"kms:keyusage": {t.Usage}, "kms:customermasterkeyusage": {t.Usage},
 	}
+	if multiRegion != "" {
+		c["kms:multiregion"], c["kms:multiregionkeytype"] = []string{"true"}, []string{multiRegion}
+	}
+	return c
 }
 
 func (k *Key) conditions(u *Use) map[string][]string {
-	c := Conditions(u.Principal, k.Type)
+	c := Conditions(u.Principal, k.Type, k.MultiRegionType())
 	add := func(key, value string) { key = strings.ToLower(key); c[key] = append(c[key], value) }
 	switch usageFor(u.operation()) {
 	case ForEncryption:

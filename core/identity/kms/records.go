@@ -31,6 +31,12 @@ type keyRecord struct {
 	// Both are empty for a symmetric key. Other keys have one material: an HMAC key, or a private key in PKCS #8.
 	Spec  string `msg:"k,omitempty"`
 	Usage string `msg:"u,omitempty"`
+
+	// These are for multi-Region keys.
+	Link        string `msg:"ml,omitempty"` // see region.Copy; empty without a related key
+	Replica     bool   `msg:"mr,omitempty"`
+	Changed     int64  `msg:"mc,omitempty"` // the region.Stamp of Replica and of the rotation schedule
+	WaitingDays int    `msg:"mw,omitempty"` // the waiting period of a deletion that begins once the replica is deleted
 }
 
 // aliasRecord holds the times of an alias, in unix seconds.
@@ -65,4 +71,5 @@ type materialRecord struct {
 	Created   int64  `msg:"t"`           // unix seconds
 	Sealed    []byte `msg:"s"`           // encrypted with the node key
 	Automatic bool   `msg:"a,omitempty"` // created by automatic rotation
+	Pending   bool   `msg:"p,omitempty"` // the related key may not have it yet
 }

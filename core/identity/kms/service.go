@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+	"github.com/aureole-cloud/aureole/core/identity/region"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -75,6 +76,7 @@ type Config struct {
 	Pauses      *controller.Pauses        // the accounts whose keys are neither deleted nor rotated; may be nil
 	Delegate    Delegate                  // needed and used only if Sealer is keyless
 	RSASlots    *controller.FairSemaphore // for generating RSA keys; nil means a quarter of the CPUs
+	Regions     *region.Service           // for multi-Region keys; may be nil
 }
 
 // Service manages the keys. It is safe for concurrent use. Close it before its store.
@@ -86,6 +88,7 @@ type Service struct {
 	log    *slog.Logger
 	index  *controlstore.Index
 
+	regions  *region.Service
 	delegate Delegate // nil unless the sealer is keyless
 	rsaSlots *controller.FairSemaphore
 	uses     *controller.Controller[usedKey]
@@ -124,6 +127,8 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	}
 	s := &Service{pauses: c.Pauses, store: c.Store, sealer: c.Sealer, region: c.Region, log: c.Logger}
 	s.rsaSlots = cmp.Or(c.RSASlots, newRSASlots())
+	s.regions = c.Regions
+	s.regions.Replicate(serviceName, replicas{s})
 	var err error
 	s.index, err = controlstore.OpenIndex(ctx, c.Store, c.Logger, "keys",
 		map[string]controlstore.Indexer{rowKey: indexKey})

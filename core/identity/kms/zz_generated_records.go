@@ -540,8 +540,8 @@ func (z aliasRecord) Msgsize() (s int) {
 func (z *keyRecord) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(19)
-	var zb0001Mask uint32 /* 19 bits */
+	zb0001Len := uint32(23)
+	var zb0001Mask uint32 /* 23 bits */
 	_ = zb0001Mask
 	if z.Account == "" {
 		zb0001Len--
@@ -611,6 +611,22 @@ func (z *keyRecord) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
+	if z.Link == "" {
+		zb0001Len--
+		zb0001Mask |= 0x80000
+	}
+	if z.Replica == false {
+		zb0001Len--
+		zb0001Mask |= 0x100000
+	}
+	if z.Changed == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200000
+	}
+	if z.WaitingDays == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400000
+	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
 
@@ -656,30 +672,10 @@ func (z *keyRecord) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x76)
 		o = msgp.AppendArrayHeader(o, uint32(len(z.Materials)))
 		for za0002 := range z.Materials {
-			// check for omitted fields
-			zb0002Len := uint32(3)
-			var zb0002Mask uint8 /* 3 bits */
-			_ = zb0002Mask
-			if z.Materials[za0002].Automatic == false {
-				zb0002Len--
-				zb0002Mask |= 0x4
-			}
-			// variable map header, size zb0002Len
-			o = append(o, 0x80|uint8(zb0002Len))
-
-			// skip if no fields are to be emitted
-			if zb0002Len != 0 {
-				// string "t"
-				o = append(o, 0xa1, 0x74)
-				o = msgp.AppendInt64(o, z.Materials[za0002].Created)
-				// string "s"
-				o = append(o, 0xa1, 0x73)
-				o = msgp.AppendBytes(o, z.Materials[za0002].Sealed)
-				if (zb0002Mask & 0x4) == 0 { // if not omitted
-					// string "a"
-					o = append(o, 0xa1, 0x61)
-					o = msgp.AppendBool(o, z.Materials[za0002].Automatic)
-				}
+			o, err = z.Materials[za0002].MarshalMsg(o)
+			if err != nil {
+				err = msgp.WrapError(err, "Materials", za0002)
+				return
 			}
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
@@ -761,6 +757,26 @@ func (z *keyRecord) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendString(o, z.Usage)
+		}
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+			// string "ml"
+			o = append(o, 0xa2, 0x6d, 0x6c)
+			o = msgp.AppendString(o, z.Link)
+		}
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+			// string "mr"
+			o = append(o, 0xa2, 0x6d, 0x72)
+			o = msgp.AppendBool(o, z.Replica)
+		}
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+			// string "mc"
+			o = append(o, 0xa2, 0x6d, 0x63)
+			o = msgp.AppendInt64(o, z.Changed)
+		}
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+			// string "mw"
+			o = append(o, 0xa2, 0x6d, 0x77)
+			o = msgp.AppendInt(o, z.WaitingDays)
 		}
 	}
 	return
@@ -864,65 +880,10 @@ func (z *keyRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Materials = make([]materialRecord, zb0003)
 			}
 			for za0002 := range z.Materials {
-				var zb0004 uint32
-				zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+				bts, err = z.Materials[za0002].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Materials", za0002)
 					return
-				}
-				if zb0004 > z26707251limitMaps {
-					err = msgp.ErrLimitExceeded
-					return
-				}
-				for zb0004 > 0 {
-					zb0004--
-					field, bts, err = msgp.ReadMapKeyZC(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Materials", za0002)
-						return
-					}
-					switch msgp.UnsafeString(field) {
-					case "t":
-						z.Materials[za0002].Created, bts, err = msgp.ReadInt64Bytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Materials", za0002, "Created")
-							return
-						}
-					case "s":
-						var zb0005 uint32
-						zb0005, bts, err = msgp.ReadBytesHeader(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Materials", za0002, "Sealed")
-							return
-						}
-						if zb0005 > z26707251limitArrays {
-							err = msgp.ErrLimitExceeded
-							return
-						}
-						if z.Materials[za0002].Sealed == nil || uint32(cap(z.Materials[za0002].Sealed)) < zb0005 {
-							z.Materials[za0002].Sealed = make([]byte, zb0005)
-						} else {
-							z.Materials[za0002].Sealed = z.Materials[za0002].Sealed[:zb0005]
-						}
-						if uint32(len(bts)) < zb0005 {
-							err = msgp.ErrShortBytes
-							return
-						}
-						copy(z.Materials[za0002].Sealed, bts[:zb0005])
-						bts = bts[zb0005:]
-					case "a":
-						z.Materials[za0002].Automatic, bts, err = msgp.ReadBoolBytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Materials", za0002, "Automatic")
-							return
-						}
-					default:
-						bts, err = msgp.Skip(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Materials", za0002)
-							return
-						}
-					}
 				}
 			}
 		case "p":
@@ -932,24 +893,24 @@ func (z *keyRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "w":
-			var zb0006 uint32
-			zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Named")
 				return
 			}
-			if zb0006 > z26707251limitMaps {
+			if zb0004 > z26707251limitMaps {
 				err = msgp.ErrLimitExceeded
 				return
 			}
 			if z.Named == nil {
-				z.Named = make(map[string]string, zb0006)
+				z.Named = make(map[string]string, zb0004)
 			} else if len(z.Named) > 0 {
 				clear(z.Named)
 			}
-			for zb0006 > 0 {
+			for zb0004 > 0 {
 				var za0004 string
-				zb0006--
+				zb0004--
 				var za0003 string
 				za0003, bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
@@ -964,24 +925,24 @@ func (z *keyRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Named[za0003] = za0004
 			}
 		case "g":
-			var zb0007 uint32
-			zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Tags")
 				return
 			}
-			if zb0007 > z26707251limitMaps {
+			if zb0005 > z26707251limitMaps {
 				err = msgp.ErrLimitExceeded
 				return
 			}
 			if z.Tags == nil {
-				z.Tags = make(map[string]string, zb0007)
+				z.Tags = make(map[string]string, zb0005)
 			} else if len(z.Tags) > 0 {
 				clear(z.Tags)
 			}
-			for zb0007 > 0 {
+			for zb0005 > 0 {
 				var za0006 string
-				zb0007--
+				zb0005--
 				var za0005 string
 				za0005, bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
@@ -996,20 +957,20 @@ func (z *keyRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Tags[za0005] = za0006
 			}
 		case "r":
-			var zb0008 uint32
-			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Grants")
 				return
 			}
-			if zb0008 > z26707251limitArrays {
+			if zb0006 > z26707251limitArrays {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Grants) >= int(zb0008) {
-				z.Grants = (z.Grants)[:zb0008]
+			if cap(z.Grants) >= int(zb0006) {
+				z.Grants = (z.Grants)[:zb0006]
 			} else {
-				z.Grants = make([]Grant, zb0008)
+				z.Grants = make([]Grant, zb0006)
 			}
 			for za0007 := range z.Grants {
 				bts, err = z.Grants[za0007].UnmarshalMsg(bts)
@@ -1019,42 +980,42 @@ func (z *keyRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "i":
-			var zb0009 uint32
-			zb0009, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0007 uint32
+			zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "AliasTimes")
 				return
 			}
-			if zb0009 > z26707251limitMaps {
+			if zb0007 > z26707251limitMaps {
 				err = msgp.ErrLimitExceeded
 				return
 			}
 			if z.AliasTimes == nil {
-				z.AliasTimes = make(map[string]aliasRecord, zb0009)
+				z.AliasTimes = make(map[string]aliasRecord, zb0007)
 			} else if len(z.AliasTimes) > 0 {
 				clear(z.AliasTimes)
 			}
-			for zb0009 > 0 {
+			for zb0007 > 0 {
 				var za0009 aliasRecord
-				zb0009--
+				zb0007--
 				var za0008 string
 				za0008, bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "AliasTimes")
 					return
 				}
-				var zb0010 uint32
-				zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0008 uint32
+				zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "AliasTimes", za0008)
 					return
 				}
-				if zb0010 > z26707251limitMaps {
+				if zb0008 > z26707251limitMaps {
 					err = msgp.ErrLimitExceeded
 					return
 				}
-				for zb0010 > 0 {
-					zb0010--
+				for zb0008 > 0 {
+					zb0008--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "AliasTimes", za0008)
@@ -1119,6 +1080,30 @@ func (z *keyRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Usage")
 				return
 			}
+		case "ml":
+			z.Link, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Link")
+				return
+			}
+		case "mr":
+			z.Replica, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Replica")
+				return
+			}
+		case "mc":
+			z.Changed, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Changed")
+				return
+			}
+		case "mw":
+			z.WaitingDays, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "WaitingDays")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1139,7 +1124,7 @@ func (z *keyRecord) Msgsize() (s int) {
 	}
 	s += 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Materials {
-		s += 1 + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len(z.Materials[za0002].Sealed) + 2 + msgp.BoolSize
+		s += z.Materials[za0002].Msgsize()
 	}
 	s += 2 + msgp.StringPrefixSize + len(z.Policy) + 2 + msgp.MapHeaderSize
 	if z.Named != nil {
@@ -1166,7 +1151,7 @@ func (z *keyRecord) Msgsize() (s int) {
 			s += msgp.StringPrefixSize + len(za0008) + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 		}
 	}
-	s += 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Spec) + 2 + msgp.StringPrefixSize + len(z.Usage)
+	s += 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Spec) + 2 + msgp.StringPrefixSize + len(z.Usage) + 3 + msgp.StringPrefixSize + len(z.Link) + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.IntSize
 	return
 }
 
@@ -1174,12 +1159,16 @@ func (z *keyRecord) Msgsize() (s int) {
 func (z *materialRecord) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.Automatic == false {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if z.Pending == false {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1196,6 +1185,11 @@ func (z *materialRecord) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "a"
 			o = append(o, 0xa1, 0x61)
 			o = msgp.AppendBool(o, z.Automatic)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendBool(o, z.Pending)
 		}
 	}
 	return
@@ -1257,6 +1251,12 @@ func (z *materialRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Automatic")
 				return
 			}
+		case "p":
+			z.Pending, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Pending")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1271,6 +1271,6 @@ func (z *materialRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *materialRecord) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len(z.Sealed) + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len(z.Sealed) + 2 + msgp.BoolSize + 2 + msgp.BoolSize
 	return
 }

@@ -2,11 +2,11 @@ package object
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -66,17 +66,15 @@ func (s *ConfigService) putAccountAccess(
 	if err := s.authorizeAccount(ctx, who, actPutAccountAccess, account); err != nil {
 		return err
 	}
-	var batch kv.Batch
-	if p == nil {
-		batch.Delete(accountAccessKey(account))
-	} else {
-		data, err := json.Marshal(p)
+	err := controlstore.UpdateView(ctx, s.kv, "", func(v kv.View, batch *kv.Batch) error {
+		own, err := loadAccountBlock(v, batch, account)
 		if err != nil {
 			return err
+		} else if own.Changed != 0 {
+			own.Changed = own.Changed.Next()
 		}
-		batch.Put(accountAccessKey(account), data)
-	}
-	_, err := s.kv.Commit(ctx, kv.Control, &batch)
+		return planAccountBlock(batch, account, p, own.Changed)
+	})
 	// Every cached bucket includes its account's block.
 	s.catalog.cache.clear()
 	return err

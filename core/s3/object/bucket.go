@@ -20,6 +20,7 @@ type bucket struct {
 	bytes    []byte
 	class    uint8          // storage class of new objects when the request specifies none
 	settings *bucketConfigs // never nil
+	changed  [3]int64       // see rows.BucketState
 }
 
 func (b *bucket) counter(which byte) []byte {

@@ -58,6 +58,8 @@ const (
 	ConfigNotification BucketConfig = 25 // Notifications, as JSON
 	ConfigReplication  BucketConfig = 26 // replication.StoredConfig, as JSON
 	ConfigABAC         BucketConfig = 27 // "Enabled", or absent
+
+	configLink BucketConfig = 28 // bucketLink, as JSON; no request reads or writes it
 )
 
 // configRule holds the permissions that a kind of configuration needs, and its limits.
@@ -104,7 +106,9 @@ var configRules = [...]configRule{
 }
 
 // known reports whether the kind exists. If it does not, a newer release has stored it.
-func (k BucketConfig) known() bool { return int(k) < len(configRules) && configRules[k].get != "" }
+func (k BucketConfig) known() bool {
+	return k == configLink || int(k) < len(configRules) && configRules[k].get != ""
+}
 
 func (k BucketConfig) rule() configRule { return configRules[k] }
 
@@ -129,6 +133,7 @@ type bucketConfigs struct {
 	notify    *bucketconfig.Notifications
 	replicate *replication.StoredConfig
 	abac      bool // policies see the bucket's tags
+	link      *bucketLink
 
 	hasMetrics bool // the bucket has a request metrics configuration
 }
@@ -167,6 +172,8 @@ func (st *bucketConfigs) parse(k BucketConfig, data []byte) error {
 		st.abac = string(data) == "Enabled"
 	case ConfigReplication:
 		st.replicate, err = parseJSON[*replication.StoredConfig](data)
+	case configLink:
+		st.link, err = parseJSON[*bucketLink](data)
 	case ConfigNotification:
 		st.notify, err = bucketconfig.ParseNotifications(data)
 	case ConfigLogging:

@@ -106,10 +106,11 @@ func (s *ConfigService) putBucketEncryption(
 	err = s.catalog.commitToBucket(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		p := b.stateRecord()
 		setBucketEncryption(p, e)
+		stampState(p, settingEncryption)
 		batch.Put(b.stateRow, rows.Encode(p))
 		return nil
 	})
-	s.catalog.cache.drop(name)
+	s.catalog.stateChanged(ctx, b)
 	return err
 }
 

@@ -112,6 +112,7 @@ func (ct *catalog) readBucketByName(ctx context.Context, name string) (*bucket, 
 		b.settings = &bucketConfigs{}
 	}
 	b.settings.access, b.settings.hasMetrics = b.settings.access.With(account), measured
+	b.settings.addImplicitRule(name)
 	// Record these revisions for writeBucketConfig, which conditions its commit on them.
 	for i, k := range validationInputs {
 		if v, err := view.Get(configKey(name, k)); err == nil {
@@ -144,7 +145,7 @@ func (ct *catalog) readBucketState(ctx context.Context, named Bucket, st *bucket
 	b.revision = v.Revision
 	b.Versioning, b.MFADelete = Versioning(p.Versioning), MFADelete(p.MFADelete)
 	b.Lock = lockConfigOf(&p)
-	b.class = p.Class
+	b.class, b.changed = p.Class, p.Changed
 	b.Encryption = bucketEncryptionOf(&p)
 	b.Quota = Quota{Objects: p.QuotaObjects, Bytes: p.QuotaBytes}
 	return b, nil
@@ -378,16 +379,21 @@ func (ct *catalog) writeBucketConfig(
 				}
 			}
 		}
-		if data == nil {
-			batch.Delete(configKey(b.Name, k))
-		} else {
-			batch.Put(configKey(b.Name, k), encodeConfig(b.ID, data))
-		}
-		if k == ConfigLifecycle {
-			resetLifecyclePass(batch, b, data != nil)
-		}
-		return nil
+		planConfig(batch, b, k, data)
+		return ct.planStamp(ctx, b, batch, k)
 	})
+}
+
+// planConfig adds a document to a batch, or its deletion if data is nil.
+func planConfig(batch *kv.Batch, b *bucket, k BucketConfig, data []byte) {
+	if data == nil {
+		batch.Delete(configKey(b.Name, k))
+	} else {
+		batch.Put(configKey(b.Name, k), encodeConfig(b.ID, data))
+	}
+	if k == ConfigLifecycle {
+		resetLifecyclePass(batch, b, data != nil)
+	}
 }
 
 // changeBucketRecord changes the record of a bucket in the control shard.
@@ -416,7 +422,7 @@ func (ct *catalog) changeBucketRecord(
 		batch.Put(rows.NameKey(b.Name), data)
 		// The account's bucket list holds a second copy of the record.
 		batch.Put(rows.AccountKey(rec.Account, b.Name), data)
-		return nil
+		return ct.planStamp(ctx, b, batch, settingTags)
 	})
 }
 

@@ -338,7 +338,7 @@ func (s *BucketService) nameBucket(
 	b.Delete(rows.IntentKey(name))
 	for k, data := range docs {
 		if data != nil {
-			b.Put(configKey(name, k), encodeConfig(rows.BucketID(rec.ID), data))
+			planConfig(&b, &bucket{Bucket: toBucket(rec, name)}, k, data)
 		}
 	}
 	_, err := s.kv.Commit(ctx, kv.Control, &b)

@@ -52,10 +52,11 @@ func (s *ConfigService) putLockConfig(ctx context.Context, who *iam.Principal, n
 		}
 		p := b.stateRecord()
 		setLockConfig(p, c)
+		stampState(p, settingLock)
 		batch.Put(b.stateRow, rows.Encode(p))
 		return nil
 	})
-	s.catalog.cache.drop(name)
+	s.catalog.stateChanged(ctx, b)
 	return err
 }
 
@@ -95,7 +96,7 @@ func (b *bucket) stateRecord() *rows.BucketState {
 	p := &rows.BucketState{Name: b.Name, Versioning: uint8(b.Versioning), MFADelete: uint8(b.MFADelete), Class: b.class}
 	setLockConfig(p, b.Lock)
 	setBucketEncryption(p, b.Encryption)
-	p.QuotaObjects, p.QuotaBytes = b.Quota.Objects, b.Quota.Bytes
+	p.QuotaObjects, p.QuotaBytes, p.Changed = b.Quota.Objects, b.Quota.Bytes, b.changed
 	return p
 }
 

@@ -32,7 +32,7 @@ func (az *authorizer) toReplication(b *bucket) *replication.Bucket {
 	return &replication.Bucket{
 		Name: b.Name, ID: b.ID, Owner: rootOf(b.Owner), Versioned: b.Versioning == VersioningEnabled,
 		HasPolicy: b.settings.policy != nil, Config: b.settings.replicate,
-		Locks: b.Lock.Enabled, ACLs: b.settings.ownership.aclsEnabled(),
+		Locks: b.Lock.Enabled, ACLs: b.settings.ownership.aclsEnabled(), Settings: b.linkedSettings,
 		Authorize: func(ctx context.Context, who *iam.Principal, a replication.Access) error {
 			return az.allowed(ctx, who, b, accessRequest{
 				action: a.Action, key: a.Key, version: a.Version, context: replicaConditions(a.Offer),

@@ -155,6 +155,7 @@ func (s *Service) connectWorkers(cfg *Config, shards *rows.ShardMap) *replicatio
 	}
 	replicator := replication.New(replication.Config{
 		Objects: replicas, IAM: cfg.IAM, Remote: cfg.Replicator, Peer: cfg.Peer, Logger: cfg.Logger, Tally: cfg.Tally,
+		ReplicaKey: s.keyring.replicaKey,
 	})
 	s.Replication = &ReplicationService{replicator, replicas}
 	s.outboxWorker = outbox.NewWorker(s.outbox, outbox.WorkerConfig{

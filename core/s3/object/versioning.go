@@ -43,7 +43,7 @@ func (s *ConfigService) setVersioning(
 		return invalidArgument("The versioning state must be Enabled or Suspended")
 	}
 	// Replication needs versioning, and would stop without notice.
-	if v == VersioningSuspended && b.settings.replicate != nil {
+	if v == VersioningSuspended && b.settings.docs[ConfigReplication] != nil {
 		return errs.New(errs.Conflict, InvalidBucketState,
 			"A replication configuration is present on this bucket, so you cannot change "+
 				"the versioning state. To change the versioning state, first delete the replication configuration.").
@@ -60,9 +60,10 @@ func (s *ConfigService) setVersioning(
 		if err := b.planMFADelete(who, p, mfa); err != nil {
 			return err
 		}
+		stampState(p, settingVersioning)
 		batch.Put(b.stateRow, rows.Encode(p))
 		return nil
 	})
-	s.catalog.cache.drop(name)
+	s.catalog.stateChanged(ctx, b)
 	return err
 }

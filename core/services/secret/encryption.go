@@ -12,7 +12,10 @@ import (
 )
 
 const (
-	defaultKey = "alias/aws/secretsmanager"
+	// DefaultKey encrypts the secrets that name no key.
+	DefaultKey = "alias/aws/secretsmanager"
+	// validationID is the version ID in the encryption context of a mere permission check.
+	validationID = "RequestToValidateKeyAccess"
 
 	encryptionFailure errs.Reason = "EncryptionFailure"
 	decryptionFailure errs.Reason = "DecryptionFailure"
@@ -20,7 +23,7 @@ const (
 
 // Key returns the KMS key for a Secret.KeyID of an account.
 func (svc *Service) Key(ctx context.Context, account, id string) (kms.Key, error) {
-	id = cmp.Or(id, defaultKey)
+	id = cmp.Or(id, DefaultKey)
 	key, err := svc.KMS.Find(ctx, account, id)
 	if errs.ReasonOf(err) == kms.NotFound && kms.Foreign(account, id) {
 		err = errs.New(errs.Denied, iam.AccessDenied, "") // do not reveal whether another account's key exists
@@ -28,22 +31,25 @@ func (svc *Service) Key(ctx context.Context, account, id string) (kms.Key, error
 	return key, err
 }
 
-// useKey returns a key if the caller may use it for a version.
+// useKey returns a key if the caller may use it for a version. who is nil for replication, which was authorized when it
+// was set up.
 func (svc *Service) useKey(
-	ctx context.Context, who iam.Principal, s *Secret, id, version, action string,
+	ctx context.Context, who *iam.Principal, s *Secret, id, version, action string,
 ) (kms.Key, kms.Use, error) {
 	bound := map[string]string{"SecretARN": svc.ARN(s), "SecretVersionId": version}
-	use := kms.Use{Principal: &who, Action: action, Via: "secretsmanager", Context: bound}
+	use := kms.Use{Principal: who, Action: action, Via: "secretsmanager", Context: bound}
 	key, err := svc.Key(ctx, s.Account, id)
 	if err != nil {
 		return key, use, err
 	}
-	if key.Managed && who.AccountID != s.Account {
+	if key.Managed && who != nil && who.AccountID != s.Account {
 		return key, use, Refuse(InvalidRequest, "You can't access a secret from a different AWS account if you "+
 			"encrypt the secret with the default KMS service key.")
 	}
-	if err := key.AuthorizeService(ctx, svc.IAM.Authorize, use); err != nil {
-		return key, use, err
+	if who != nil {
+		if err := key.AuthorizeService(ctx, svc.IAM.Authorize, use); err != nil {
+			return key, use, err
+		}
 	}
 	return key, use, cmp.Or(key.CheckSealsDataKeys(), svc.KMS.CheckUse(key, use))
 }
@@ -64,7 +70,7 @@ func keyError(reason errs.Reason, err error) error {
 
 // encrypt stores the value of a version under the secret's key.
 func (svc *Service) encrypt(
-	ctx context.Context, tx table.Tx, who iam.Principal, s *Secret, v *Version, plain []byte,
+	ctx context.Context, tx table.Tx, who *iam.Principal, s *Secret, v *Version, plain []byte,
 ) error {
 	key, use, err := svc.useKey(ctx, who, s, s.KeyID, v.ID, "kms:GenerateDataKey")
 	if err != nil {
@@ -85,7 +91,7 @@ func (svc *Service) encrypt(
 }
 
 func (svc *Service) decrypt(
-	ctx context.Context, tx table.Tx, who iam.Principal, s *Secret, v *Version,
+	ctx context.Context, tx table.Tx, who *iam.Principal, s *Secret, v *Version,
 ) ([]byte, error) {
 	key, use, err := svc.useKey(ctx, who, s, v.Key, v.ID, "kms:Decrypt")
 	if err != nil {
@@ -111,20 +117,20 @@ func (svc *Service) SetKey(ctx context.Context, tx table.Tx, who iam.Principal, 
 		return nil
 	}
 	for _, action := range []string{"kms:GenerateDataKey", "kms:Decrypt"} {
-		// This placeholder is the version ID in the encryption context of the permission check.
-		if _, _, err := svc.useKey(ctx, who, s, id, "RequestToValidateKeyAccess", action); err != nil {
+		if _, _, err := svc.useKey(ctx, &who, s, id, validationID, action); err != nil {
 			return keyError(encryptionFailure, err)
 		}
 	}
 	s.KeyID = id
+	svc.recordKey(s)
 	for i := range s.Versions {
 		v := &s.Versions[i]
 		if v.ID != s.Stages[Current] && v.ID != s.Stages[previous] && v.ID != s.Stages[pending] {
 			continue
 		}
-		plain, err := svc.decrypt(ctx, tx, who, s, v)
+		plain, err := svc.decrypt(ctx, tx, &who, s, v)
 		if err == nil {
-			err = svc.encrypt(ctx, tx, who, s, v, plain)
+			err = svc.encrypt(ctx, tx, &who, s, v, plain)
 		} else if !errs.OfServer(err) {
 			continue
 		}

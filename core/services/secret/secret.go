@@ -24,6 +24,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
+	"github.com/aureole-cloud/aureole/core/identity/region"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -81,14 +82,16 @@ type Secret struct {
 	Tags             map[string]string // nil if it has never had any
 	Policy           string            `json:",omitempty"`
 	Named            map[string]string `json:",omitempty"` // see iam.Service.Named
+	Replication      *Replication      `json:",omitempty"`
 }
 
 // Service writes and reads secrets. It has no state of its own, and is safe for concurrent use.
 type Service struct {
-	Region string
-	Tables table.Store
-	IAM    *iam.Service
-	KMS    *kms.Service
+	Region  string
+	Tables  table.Store
+	IAM     *iam.Service
+	KMS     *kms.Service
+	Regions *region.Service // may be nil
 }
 
 // noSuffix is the suffix of the ARN that policies see for a secret that does not exist.
@@ -159,6 +162,9 @@ func now() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }
 
 // Save stores a secret. Here and below, tx must be for the account of the secret.
 func (s *Secret) Save(tx table.Tx) error {
+	if err := s.stamp(tx); err != nil {
+		return err
+	}
 	s.Changed = now()
 	s.Created = cmp.Or(s.Created, s.Changed)
 	return secrets.Put(tx, s.Name, s)

@@ -138,7 +138,7 @@ func (svc *Service) Put(ctx context.Context, tx table.Tx, who iam.Principal, s *
 		return Refuse("ValidationException", "A secret value can have at most %d bytes.", maxValue)
 	}
 	if old := s.Version(v.ID); old != nil {
-		had, err := svc.decrypt(ctx, tx, who, s, old)
+		had, err := svc.decrypt(ctx, tx, &who, s, old)
 		if err == nil && (subtle.ConstantTimeCompare(had, plain) == 0 || old.Binary != v.Binary) {
 			return Refuse(Exists, "You can't modify an existing version, you can only create a new version.")
 		}
@@ -153,22 +153,27 @@ func (svc *Service) Put(ctx context.Context, tx table.Tx, who iam.Principal, s *
 	if err := s.attach(v.ID, given.Stages...); err != nil {
 		return err
 	}
-	if err := svc.encrypt(ctx, tx, who, s, &v, plain); err != nil {
+	if err := svc.encrypt(ctx, tx, &who, s, &v, plain); err != nil {
 		return err
 	}
-	if s.Versions = append(s.Versions, v); len(s.Versions) > maxVersions {
+	s.Versions = append(s.Versions, v)
+	s.dropOldVersions(tx)
+	return nil
+}
+
+func (s *Secret) dropOldVersions(tx table.Tx) {
+	for len(s.Versions) > maxVersions {
 		staged := s.StagesByVersion()
 		// Drop the oldest unlabeled version. There is one, since maxStages is less than maxVersions.
 		i := slices.IndexFunc(s.Versions, func(v Version) bool { return staged[v.ID] == nil })
 		tx.Batch.Delete(values.Key(s.Account, s.valueName(s.Versions[i].ID)))
 		s.Versions = slices.Delete(s.Versions, i, i+1)
 	}
-	return nil
 }
 
 // Read returns the value of a version, and notes the day of the access.
 func (svc *Service) Read(ctx context.Context, tx table.Tx, who iam.Principal, s *Secret, v *Version) ([]byte, error) {
-	plain, err := svc.decrypt(ctx, tx, who, s, v)
+	plain, err := svc.decrypt(ctx, tx, &who, s, v)
 	if today := now().Truncate(24 * time.Hour); err == nil && today.After(v.Accessed) {
 		// The access date is written in a separate commit, which may fail: secrets must be readable while the metadata
 		// store is full.

@@ -51,7 +51,7 @@ def test_keys():
     describe = lambda: kms.describe_key(KeyId=k)["KeyMetadata"]
     assert sorted(e["KeyArn"] for e in pages(kms, "list_keys", "Keys")) == sorted(made)
     fails("InvalidMarkerException", kms.list_keys, Marker="what")
-    fails("UnsupportedOperationException", kms.create_key, MultiRegion=True)
+    fails("UnsupportedOperationException", kms.create_key, Origin="AWS_CLOUDHSM")
     fails(INVALID, kms.create_key, Description="x" * 8193)
     assert "'keyId'" in fails(INVALID, kms.describe_key)["Error"]["Message"]
     for name in str(uuid.uuid4()), "alias/none", "aureole/s3", "arn:aws:s3:::x":

@@ -104,6 +104,8 @@ func (s *Service) ServeCopies(authorize CopyAuthorizer) {
 	listCall.Handle(s.regions, source.list)
 	blocksCall.Handle(s.regions, source.blocks)
 	fileCall.Handle(s.regions, source.file)
+	copiesCall.Handle(s.regions, s.serveNewestCopies)
+	s.regions.AddSurvey(s.losses)
 }
 
 // NotOwnedError refuses to send a snapshot or an image of another account to the paired region.

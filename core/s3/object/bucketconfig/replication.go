@@ -37,6 +37,7 @@ type ReplicationRule struct {
 	Peer     bool    `json:",omitempty"` // the destination is in the paired region
 
 	OnlyOriginals bool `json:",omitempty"` // changes of replicas are not sent: ReplicaModifications is Disabled
+	Automatic     bool `json:"-"`          // the implicit rule of a bucket that is linked to the paired region
 }
 
 // bucketARN is the prefix of bucket ARNs.

@@ -41,6 +41,9 @@ type Offer struct {
 	Parts  []Part `json:",omitempty"`
 	KMSKey string `json:",omitempty"` // KMS key for the replica of an SSE-KMS version
 
+	Automatic bool   `json:",omitempty"` // by the implicit rule of a linked bucket
+	Settings  string `json:",omitempty"` // see Bucket.Settings
+
 	FromReplica bool `json:",omitempty"` // the source's version is a replica itself
 	WithTags    bool `json:",omitempty"`
 	WithACL     bool `json:",omitempty"`

@@ -40,6 +40,9 @@ func (w *Worker) Receive(ctx context.Context, account string, o *Offer, body io.
 		return nil, invalidRequest("A name is too long.")
 	}
 	to, err := w.cfg.Objects.Bucket(ctx, o.Bucket)
+	if err := o.checkSettings(account, to); err != nil {
+		return nil, err
+	}
 	switch {
 	case errs.KindOf(err) == errs.NotFound, err == nil && to.Owner.AccountID != account:
 		return nil, errs.New(errs.NotFound, "", "The account has no such bucket in the paired region.")
@@ -58,8 +61,14 @@ func (w *Worker) Receive(ctx context.Context, account string, o *Offer, body io.
 	case o.Step == StepList:
 		return w.receiveList(ctx, to, o.Key)
 	}
-	who, err := w.assumeRole(ctx, &Bucket{Name: o.Source, Owner: to.Owner}, o.Role)
+	who := to.Owner
+	if !o.Automatic {
+		who, err = w.assumeRole(ctx, &Bucket{Name: o.Source, Owner: to.Owner}, o.Role)
+	}
 	allow := func(action string) error {
+		if o.Automatic {
+			return nil
+		}
 		return to.Authorize(ctx, &who, Access{Action: action, Key: o.Key, Offer: o})
 	}
 	if err == nil {

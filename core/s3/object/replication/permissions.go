@@ -109,6 +109,9 @@ func allowEach(ctx context.Context, who []iam.Principal, b *Bucket, q Access) er
 // error if the principals may not replicate the version. The paired region checks the permissions for its buckets
 // itself.
 func (t *transfer) authorize(ctx context.Context) (err error) {
+	if t.rule.Automatic {
+		return t.authorizeAutomatic(ctx)
+	}
 	if t.who, err = t.principals(ctx, t.from, t.from.Config); err != nil {
 		return err
 	}
@@ -186,6 +189,9 @@ func (t *transfer) allowAtDestination(ctx context.Context, action string) error 
 // authorizeAnnotation checks that an annotation may be replicated. It must be called after authorize. The permissions
 // for an object include its annotations, unless a policy denies them. Source: S3 User Guide, "Replicating annotations".
 func (t *transfer) authorizeAnnotation(ctx context.Context) error {
+	if t.rule.Automatic {
+		return nil
+	}
 	return cmp.Or(unlessImplicit(t.allowAtSource(ctx, actReadReplicatedAnnotation)),
 		unlessImplicit(t.allowAtDestination(ctx, actReplicateAnnotation)))
 }

@@ -117,6 +117,8 @@ type Bucket struct {
 	ACLs      bool          // ACLs are enabled
 	Config    *StoredConfig // nil if the bucket has none
 
+	// Settings identifies the settings of a bucket that is linked to the paired region. Otherwise it returns "".
+	Settings func() string
 	// Authorize returns nil if a principal is allowed an Access to this bucket.
 	Authorize func(ctx context.Context, who *iam.Principal, a Access) error
 }

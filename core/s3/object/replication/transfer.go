@@ -38,6 +38,9 @@ func (t *transfer) buildOffer() (err error) {
 		Record: RecordOf(&v.Stored), KMSKey: t.rule.KMSKey, FromReplica: v.Replica,
 		WithTags: !v.Marker, WithACL: t.rule.Peer && t.from.ACLs,
 	}
+	if t.rule.Peer && t.offer.Bucket == t.from.Name {
+		t.offer.Automatic, t.offer.Settings = t.rule.Automatic, t.from.Settings()
+	}
 	if t.rule.Class != "" && !v.Marker {
 		t.offer.Record.Class, err = storageclass.Parse(t.rule.Class)
 	}

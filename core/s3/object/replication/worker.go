@@ -24,6 +24,9 @@ type Config struct {
 	Peer    Peer       // nil if there can be no paired region
 	Logger  *slog.Logger
 	Tally   *meter.Tally // may be nil
+
+	// ReplicaKey returns the KMS key in the paired region that corresponds to a local one.
+	ReplicaKey func(ctx context.Context, account, arn string) (string, error)
 }
 
 // Worker is the outbox.Handler for replication. It is safe for concurrent use.

@@ -101,6 +101,8 @@ type BucketState struct {
 
 	QuotaObjects int64 `msg:"qo,omitempty"`
 	QuotaBytes   int64 `msg:"qb,omitempty"`
+
+	Changed [3]int64 `msg:"ch"` // the region.Stamp of versioning, of Object Lock and of the encryption
 }
 
 // Intent records that a bucket is being created or deleted, which takes commits to several shards.

@@ -296,8 +296,8 @@ func (z *Bucket) Msgsize() (s int) {
 func (z *BucketState) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(14)
-	var zb0001Mask uint16 /* 14 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if z.Versioning == 0 {
 		zb0001Len--
@@ -424,6 +424,12 @@ func (z *BucketState) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x71, 0x62)
 			o = msgp.AppendInt64(o, z.QuotaBytes)
 		}
+		// string "ch"
+		o = append(o, 0xa2, 0x63, 0x68)
+		o = msgp.AppendArrayHeader(o, uint32(3))
+		for za0001 := range z.Changed {
+			o = msgp.AppendInt64(o, z.Changed[za0001])
+		}
 	}
 	return
 }
@@ -534,6 +540,24 @@ func (z *BucketState) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "QuotaBytes")
 				return
 			}
+		case "ch":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Changed")
+				return
+			}
+			if zb0002 != uint32(3) {
+				err = msgp.ArrayError{Wanted: uint32(3), Got: zb0002}
+				return
+			}
+			for za0001 := range z.Changed {
+				z.Changed[za0001], bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Changed", za0001)
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -548,7 +572,7 @@ func (z *BucketState) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *BucketState) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 2 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 2 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.EncID) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 2 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 2 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.EncID) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (3 * (msgp.Int64Size))
 	return
 }
 
