@@ -116,7 +116,7 @@ long/volume-faults: setup/long setup/ceph ## 34 faults of hosts, disks and OSDs 
 
 long/terraform: setup/long ## version PROVIDER of Terraform's AWS provider against S3, IAM and EC2, with real guests too
 	sh integration/provider.sh $(PROVIDER)
-	$(GO) test -tags system,long,terraform -count=1 -timeout 1h -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/elbapi ./integration/jsonapi ./integration/messaging ./integration/cloudwatch
+	$(GO) test -tags system,long,terraform -count=1 -timeout 1h -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/elbapi ./integration/jsonapi ./integration/messaging ./integration/cloudwatch ./integration/regions
 
 long/automation: setup/long ## Cloud Custodian, Ansible's collection, salt-cloud and Packer's builder for AWS against EC2, with real guests too
 	sh integration/setup.sh automation

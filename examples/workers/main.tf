@@ -10,6 +10,22 @@ variable "image" {
   type        = string
 }
 
+variable "replica_region" {
+  description = "For disaster recovery: the paired region that gets replicas of the orders and the password."
+  default     = ""
+}
+
+variable "standby_for_bucket" {
+  description = "In that paired region: the bucket of the primary deployment."
+  default     = ""
+}
+
+locals {
+  standby = var.standby_for_bucket != ""
+  bucket  = local.standby ? var.standby_for_bucket : aws_s3_bucket.orders[0].id
+  role    = local.standby ? "worker-standby" : "worker" # IAM is global
+}
+
 output "bucket" {
   value = aws_s3_bucket_notification.orders.bucket
 }
@@ -17,8 +33,17 @@ output "bucket" {
 # An upload sends an event to the queue.
 
 resource "aws_s3_bucket" "orders" {
+  count         = local.standby ? 0 : 1
   bucket_prefix = "orders-"
   force_destroy = true
+}
+
+resource "aws_s3_bucket_versioning" "orders" {
+  count  = var.replica_region == "" ? 0 : 1
+  bucket = local.bucket
+  versioning_configuration {
+    status = "Enabled"
+  }
 }
 
 resource "aws_sqs_queue" "orders" {
@@ -28,13 +53,13 @@ resource "aws_sqs_queue" "orders" {
     Version = "2012-10-17"
     Statement = [{
       Effect    = "Allow", Principal = { Service = "s3.amazonaws.com" }, Action = "sqs:SendMessage", Resource = "*"
-      Condition = { ArnEquals = { "aws:SourceArn" = aws_s3_bucket.orders.arn } }
+      Condition = { ArnEquals = { "aws:SourceArn" = "arn:aws:s3:::${local.bucket}" } }
     }]
   })
 }
 
 resource "aws_s3_bucket_notification" "orders" {
-  bucket = aws_s3_bucket.orders.id
+  bucket = local.bucket
   queue {
     queue_arn = aws_sqs_queue.orders.arn
     events    = ["s3:ObjectCreated:*"]
@@ -93,14 +118,14 @@ resource "aws_launch_template" "worker" {
   }
   user_data = base64encode(templatefile("${path.module}/worker.sh", {
     queue   = aws_sqs_queue.orders.url
-    secret  = aws_secretsmanager_secret_version.prices.secret_id
+    secret  = local.secret
     service = aws_route53_record.prices.fqdn
     group   = aws_cloudwatch_log_group.workers.name
   }))
 }
 
 resource "aws_iam_role" "worker" {
-  name = "worker"
+  name = local.role
   assume_role_policy = jsonencode({
     Version   = "2012-10-17"
     Statement = [{ Effect = "Allow", Principal = { Service = "ec2.amazonaws.com" }, Action = "sts:AssumeRole" }]
@@ -113,7 +138,7 @@ resource "aws_iam_role_policy" "worker" {
     Version = "2012-10-17"
     Statement = [
       { Effect = "Allow", Action = ["sqs:ReceiveMessage", "sqs:DeleteMessage"], Resource = aws_sqs_queue.orders.arn },
-      { Effect = "Allow", Action = "secretsmanager:GetSecretValue", Resource = aws_secretsmanager_secret.prices.arn },
+      { Effect = "Allow", Action = "secretsmanager:GetSecretValue", Resource = local.secret },
       {
         Effect   = "Allow", Action = ["logs:CreateLogStream", "logs:PutLogEvents"]
         Resource = "${aws_cloudwatch_log_group.workers.arn}:*"
@@ -123,7 +148,7 @@ resource "aws_iam_role_policy" "worker" {
 }
 
 resource "aws_iam_instance_profile" "worker" {
-  name = "worker"
+  name = local.role
   role = aws_iam_role_policy.worker.role
 }
 
