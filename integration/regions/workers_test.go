@@ -19,7 +19,13 @@ import (
 // the commands of the how-to.
 func TestTerraformWorkersFailOver(t *testing.T) {
 	hosts := map[string]guestHost{"site-a": newGuestHost(t, 0), "site-b": newGuestHost(t, 1)}
-	p := startPairWith(t, func(region string) []string { return hosts[region].flags() })
+	names := map[string]string{"site-a": "us-east-1", "site-b": "us-west-2"} // the provider accepts only AWS's names
+	p := startUnpaired(t, func(site string) []string { return append(hosts[site].flags(), "--region", names[site]) })
+	for _, s := range []*harness.Server{p.a, p.b} {
+		p.addresses[names[s.Region]] = p.addresses[s.Region]
+		s.Region = names[s.Region]
+	}
+	p.join(p.a, p.b)
 	asTenant := func(s *harness.Server) *harness.Server {
 		return &harness.Server{
 			Endpoint: s.Endpoint, Region: s.Region, AccessKey: p.root.AccessKey, SecretKey: p.root.SecretKey,
@@ -36,7 +42,7 @@ func TestTerraformWorkersFailOver(t *testing.T) {
 	}
 	p.cli(p.a, "region", "replicate", p.account)
 	p.cli(p.b, "region", "replicate", p.account)
-	bucket := deploy(p.a, map[string]any{"password": "sesame", "replica_region": "site-b"})
+	bucket := deploy(p.a, map[string]any{"password": "sesame", "replica_region": p.b.Region})
 	run := func(s *harness.Server, line string) string {
 		if args, ok := strings.CutPrefix(line, "aureole "); ok {
 			return p.cli(s, strings.Fields(strings.ReplaceAll(args, "$account", p.account))...)

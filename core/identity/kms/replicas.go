@@ -126,7 +126,8 @@ func (s *Service) mergeMaterials(k *key, own, theirs []SharedMaterial) error {
 func (k *keyRecord) sharedVersion() string {
 	var created, pending int64
 	for _, m := range k.Materials {
-		if created += m.Created; m.Pending {
+		created += m.Created
+		if m.Pending {
 			pending++
 		}
 	}

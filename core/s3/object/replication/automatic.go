@@ -9,7 +9,7 @@ import (
 )
 
 // The implicit rule of a linked bucket has no role. The operators of both regions have asked for it, and the replica
-// has the same owner and the same policy, so it gives nobody access. Only KMS key policies apply, to the account's root.
+// has the same owner and policy, so it gives nobody access. Only KMS key policies apply, to the account's root.
 
 func (t *transfer) authorizeAutomatic(ctx context.Context) (err error) {
 	t.who = []iam.Principal{t.from.Owner}
