@@ -1,4 +1,4 @@
-package quick
+package server_test
 
 import (
 	"bytes"
@@ -20,6 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/region"
+	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
@@ -81,7 +82,16 @@ func TestHostileRegionCannotDestroyOrHideLockedData(t *testing.T) {
 		victim.Env = []string{"AUREOLE_LIFECYCLE_DAY=2s"}
 		testutil.Must(t, victim.Start())
 		account := victim.CreateAccount("shared")
-		c, operator := &client{victim.ClientOf(account), t, victim}, newClient(t, victim)
+		c := &resident{Client: victim.ClientOf(account), t: t}
+		operator := &resident{Client: &tenant.Client{Target: victim.Target()}, t: t}
+		operatorID := operator.must(tenant.Query("sts", "GetCallerIdentity", "")).Text("Account")
+		s3 := func(method, path, body string) tenant.Call { return tenant.REST("s3", method, path, []byte(body)) }
+		want := func(call tenant.Call, text string) {
+			t.Helper()
+			if got := string(c.must(call)); !strings.Contains(got, text) {
+				t.Fatalf("%s returned %s, want %s", call.Name, got, text)
+			}
+		}
 		h := startHostileRegion(t, cloud, victim, account.ID)
 		victim.MustCLI("region", "replicate", account.ID)
 		rootOf := func(id string) iam.Author {
@@ -97,25 +107,26 @@ func TestHostileRegionCannotDestroyOrHideLockedData(t *testing.T) {
 		}
 		testutil.MustGet(h.call("kms/replica", document{"Author": rootOf(account.ID), "Key": key}))(t)
 		c.must(s3("PUT", "/files", "").With("x-amz-bucket-object-lock-enabled", "true"))
-		c.must(underKey(s3("PUT", "/files/key", "data"), key.ID).With("x-amz-object-lock-mode", "GOVERNANCE").
-			With("x-amz-object-lock-retain-until-date", timestamp(time.Hour)).
+		c.must(s3("PUT", "/files/key", "data").With("x-amz-server-side-encryption", "aws:kms").
+			With("x-amz-server-side-encryption-aws-kms-key-id", key.ID).With("x-amz-object-lock-mode", "GOVERNANCE").
+			With("x-amz-object-lock-retain-until-date", time.Now().Add(time.Hour).UTC().Format(time.RFC3339)).
 			With("content-md5", "jXd/OF09/siBXSD3SWAm3A=="))
 		read := s3("GET", "/files/key?versionId="+c.must(s3("GET", "/files?versions", "")).Text("VersionId"), "")
 
 		for _, forged := range [][]string{{}, {"x"}, {"a"}, {"a", "x"}, {"a", "b", "too long"}} {
 			h.tamper("kms", key.ID, document{"Materials": materials(forged...), "Changed": region.Stamp(0).Next()})
-			c.wantBody(read, "data")
+			want(read, "data")
 		}
 		h.tamper("kms", key.ID, nil)
-		for _, owner := range []*client{c, operator} {
-			id := owner.must(api("kms:CreateKey", `{"MultiRegion":true}`)).Text("KeyId")
+		for _, owner := range []*resident{c, operator} {
+			id := owner.must(tenant.JSON("kms", "TrentService.CreateKey", `{"MultiRegion":true}`)).Text("KeyId")
 			out := h.tamper("kms", id, document{"ID": id, "Type": key.Type, "Materials": key.Materials})
 			if out["Document"] != nil {
 				t.Error("the peer was sent the material of a key that was never replicated")
 			}
 		}
 		key.Materials = materials("x")
-		profile, outsider := document{"InstanceProfileName": "p"}, rootOf(operator.accountID())
+		profile, outsider := document{"InstanceProfileName": "p"}, rootOf(operatorID)
 		for _, in := range []document{
 			{"call": "kms/replica", "Key": key},
 			{"call": "kms/forward", "Action": "DisableKey", "Input": document{"KeyId": key.ID}},
@@ -142,7 +153,7 @@ func TestHostileRegionCannotDestroyOrHideLockedData(t *testing.T) {
 		}
 		for _, setting := range []int{policy, cors, link, 99} {
 			set("files", setting, "garbage")
-			c.wantBody(read, "data")
+			want(read, "data")
 		}
 		// An object is refused while the settings differ.
 		_, err := h.call("s3/offer", document{"Step": "put", "Bucket": "files", "Automatic": true, "Settings": "newer"})
@@ -153,22 +164,22 @@ func TestHostileRegionCannotDestroyOrHideLockedData(t *testing.T) {
 		c.must(s3("PUT", "/model?lifecycle", "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><Expiration><Days>1</Days></Expiration><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule></LifecycleConfiguration>"))
 		rules := h.tamper("s3", "model", document{"Changed": nil})["Document"].(document)["Docs"].(document)["20"]
 		set("files", lifecycle, string(testutil.MustGet(base64.StdEncoding.DecodeString(rules.(string)))(t)))
-		c.await(s3("GET", "/files", ""), "Key")
-		time.Sleep(20 * time.Second)
-		c.want(s3("GET", "/files?object-lock", ""), "ObjectLockEnabled", "Enabled")
-		c.want(s3("GET", "/files?versioning", ""), "Status", "Enabled")
+		time.Sleep(time.Minute)
+		want(s3("GET", "/files?versions", ""), "<DeleteMarker>")
+		want(s3("GET", "/files?object-lock", ""), ">Enabled<")
+		want(s3("GET", "/files?versioning", ""), ">Enabled<")
 		const denyAll = `{"Statement":{"Effect":"Deny","Principal":"*","Action":"*","Resource":"*"}}`
 		operator.must(s3("PUT", "/private", ""))
 		set("private", policy, denyAll)
 		operator.must(s3("GET", "/private", ""))
 		set("files", policy, denyAll)
-		c.wantError(read, "AccessDenied")
+		c.wantError(read, 403, "AccessDenied")
 		h.tamper("s3", "files", nil)
 
 		victim.MustCLI("region", "cut")
 		testutil.Must(t, victim.DecodeCLI(&account, "region", "recover", account.ID))
-		c = c.withKeys(account.AccessKey, account.SecretKey, "")
+		c.Client = victim.ClientOf(account)
 		c.must(s3("DELETE", "/files?policy", ""))
-		c.wantBody(read, "data")
+		want(read, "data")
 	})
 }
