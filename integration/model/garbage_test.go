@@ -7,8 +7,8 @@ import (
 )
 
 // skipGracePeriods makes garbage collection delete now whatever it would delete within days. An idle day of a cluster
-// costs too much CPU, so the nodes are stopped while time passes, and restart with short grace periods. This is the
-// only change of a default setting, and comes after the last fault.
+// costs too much CPU, so the nodes are stopped while time passes, and restart with short grace periods. These are the
+// only changes of default settings, and come after the last fault.
 func (a *actor) skipGracePeriods() {
 	all := append(slices.Clone(a.nodes()), a.secondary, a.tier)
 	for _, n := range all {
@@ -16,7 +16,8 @@ func (a *actor) skipGracePeriods() {
 	}
 	a.sleep(30 * time.Minute)
 	for _, n := range all {
-		n.Flags = append(slices.Clone(n.Flags), "--delete-grace", "10s", "--orphan-grace", "10s")
+		n.Flags = append(slices.Clone(n.Flags), "--delete-grace", "10s", "--orphan-grace", "10s",
+			"--journal-interval", "0") // so that the journal's blobs must disappear too
 		n.Launch()
 	}
 	for _, n := range all {

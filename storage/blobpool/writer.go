@@ -46,7 +46,9 @@ func (p *Pool) Create(
 
 // CreateAs is like Create, but for a blob that already has an ID, such as one from a backup.
 func (p *Pool) CreateAs(ctx context.Context, ref blobref.Ref, owner blobref.BackRef) (*Writer, error) {
-	p.clientBytes.Add(ref.Size)
+	if !ref.ID.IsJournal() {
+		p.clientBytes.Add(ref.Size)
+	}
 	return p.create(ctx, ref, owner, true)
 }
 

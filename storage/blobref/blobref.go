@@ -5,11 +5,12 @@ package blobref
 
 import (
 	"crypto/rand"
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 )
 
-// ID identifies a blob. It consists of 16 random bytes and is never reused.
+// ID identifies a blob. It is random, except as NewPieceID and NewJournalID describe, and is never reused.
 type ID [16]byte
 
 // NewID returns a random ID.
@@ -18,6 +19,30 @@ func NewID() ID {
 	rand.Read(id[:]) // never fails: crypto/rand crashes the process instead
 	return id
 }
+
+// NewPieceID returns an ID for the nth blob of a write. It has 96 random bits. The number lets the blobs be put in
+// order after their record was lost.
+func NewPieceID(n uint32) ID {
+	id := NewID()
+	binary.BigEndian.PutUint32(id[8:], n)
+	return id
+}
+
+// Piece returns the number that was passed to NewPieceID.
+func (id ID) Piece() uint32 { return binary.BigEndian.Uint32(id[8:]) }
+
+const journalMark = "journal\xff"
+
+// NewJournalID returns an ID for a blob of the metadata journal. It is marked, so that the journal can be found in the
+// index of a device without the metadata store.
+func NewJournalID() ID {
+	id := NewID()
+	copy(id[1:], journalMark)
+	return id
+}
+
+// IsJournal reports whether NewJournalID made the ID.
+func (id ID) IsJournal() bool { return string(id[1:1+len(journalMark)]) == journalMark }
 
 // String returns the ID in hex.
 func (id ID) String() string { return hex.EncodeToString(id[:]) }

@@ -161,6 +161,8 @@ type Config struct {
 
 	DeleteGrace time.Duration // how long the blobs of deleted objects stay for requests that still read them
 	OrphanGrace time.Duration // minimum age of a blob that the server removes as an orphan
+	// JournalInterval is the time between writes to the metadata journal; 0 disables the journal.
+	JournalInterval time.Duration
 
 	DeviceTimeout time.Duration // how long a device may be unreachable or broken before its replicas are created again
 	DiskTimeout   time.Duration // timeout for one I/O call to a device's disk
@@ -217,6 +219,7 @@ func Default() Config {
 		CacheSize:         96 << 20,
 		ShutdownTimeout:   20 * time.Second,
 		DeleteGrace:       10 * time.Minute,
+		JournalInterval:   15 * time.Second,
 		OrphanGrace:       24 * time.Hour,
 		DeviceTimeout:     10 * time.Minute,
 		DiskTimeout:       10 * time.Second,
@@ -377,6 +380,9 @@ func (c *Config) Validate() error {
 	}
 	if c.DeviceTimeout < time.Second {
 		return fmt.Errorf("device-timeout %v: want at least 1s", c.DeviceTimeout)
+	}
+	if c.JournalInterval != 0 && (c.JournalInterval < 100*time.Millisecond || c.JournalInterval > 5*time.Minute) {
+		return fmt.Errorf("journal-interval %v: must be 100ms to 5m, or 0", c.JournalInterval)
 	}
 	if c.DeleteGrace <= 0 || c.OrphanGrace <= 0 {
 		return fmt.Errorf("delete-grace %v and orphan-grace %v: both must be positive", c.DeleteGrace, c.OrphanGrace)

@@ -348,6 +348,9 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.DeleteGrace }},
 		{Name: "orphan-grace", Usage: "minimum `age` at which unreferenced object data is deleted",
 			field: func(c *Config) any { return &c.OrphanGrace }},
+		{Name: "journal-interval", Usage: "`time` between copies of changed metadata to the data disks, " +
+			"which aureole rebuild needs; 0 deletes that journal",
+			field: func(c *Config) any { return &c.JournalInterval }},
 		{Name: "disk-timeout", Usage: "`time` after which a device is considered unresponsive and requests " +
 			"use other devices",
 			Page:  "disks.md#a-disk-that-hangs-or-fails",

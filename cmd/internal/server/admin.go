@@ -110,7 +110,7 @@ func (s *Server) warnings() []string {
 	if err != nil {
 		ofHost = []string{"instances: the disk of --instance-dir does not respond; check whether it hangs"}
 	}
-	return slices.Concat(s.storage.startWarnings, s.storage.files.Warnings(), ofHost)
+	return slices.Concat(s.storage.startWarnings, s.storage.files.Warnings(), s.storage.journal.Warnings(), ofHost)
 }
 
 // resourcePolicies returns the services that store resource policies.

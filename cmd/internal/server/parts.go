@@ -52,6 +52,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/cgroup"
 	"github.com/aureole-cloud/aureole/s3api"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/journal"
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
@@ -60,6 +61,7 @@ type storageParts struct {
 	files         *datadir.Store
 	devices       *datadir.Devices
 	repairer      *repair.Repairer
+	journal       journal.Writer
 	backups       *backups.Service
 	startWarnings []string // shown in the status until the next restart
 }

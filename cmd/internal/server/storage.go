@@ -19,6 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/cold"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/journal"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
@@ -65,6 +66,7 @@ func (s *Server) openStore(ctx context.Context) (err error) {
 	}
 	// enough for a launch of 5,000 instances, so that a host that falls behind need not list all rows again
 	c.Engine.WatchBytes = 16 << 20
+	c.Engine.ChangeLog = s.cfg.JournalInterval > 0
 	c.Engine.CacheBytes, c.Engine.OpenFiles = s.cfg.CacheSize, s.limits.StoreFiles
 	if s.storage.files, err = datadir.OpenStore(ctx, s.dir, c); err != nil {
 		return err
@@ -168,7 +170,7 @@ func (s *Server) openRepair(ctx context.Context) (err error) {
 	c.AuditInterval, c.OrphanInterval = s.cfg.ScrubInterval, s.cfg.ScrubInterval/2
 	c.Logger, c.Observer = s.log.With("part", "repair"), &s.controllers
 	c.Node, c.CheckOrphanRemoval = s.dir.ID(), s.checkOrphanRemoval
-	var owners repair.Liveness = s.s3.objects.Collector
+	var owners repair.Liveness = journal.Liveness{Store: s.store, Objects: s.s3.objects.Collector}
 	if s.dir.KeepOrphans() {
 		owners = nil // without owners no blob is removed: the records that refer to them may be lost
 	}
@@ -184,6 +186,31 @@ func (s *Server) openRepair(ctx context.Context) (err error) {
 	}
 	s.storage.repairer.Start()
 	s.onClose("repair", func() error { s.storage.repairer.Stop(); return nil })
+	return nil
+}
+
+func (s *Server) startJournal(context.Context) error {
+	if s.node.ComputeOnly() {
+		return nil
+	}
+	w := &s.storage.journal
+	w.Store, w.Replica, w.Pool = s.store, s.store.Store, s.storage.devices.Manager.Pool()
+	w.Interval, w.SliceBytes, w.Logger = s.cfg.JournalInterval, journal.DefaultSliceBytes, s.log.With("part", "journal")
+	w.MasterKeys = func(ctx context.Context) ([][]byte, error) { return s.node.Keyring().Sync(ctx) }
+	job := controller.New(controller.Config[controller.Singleton]{
+		Name: "metadata-journal", Logger: s.log, Metrics: &s.controllers, MaxBackoff: 15 * time.Second,
+		Essential: true,
+		Sources:   []controller.Source[controller.Singleton]{controller.Every(time.Hour)},
+		Reconcile: func(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
+			pause, err := w.Step(ctx)
+			return controller.Result{AgainAfter: pause}, err
+		},
+	})
+	s.background("metadata journal", func(ctx context.Context) {
+		if controller.Sleep(ctx, w.Interval) { // the other nodes' devices may not be up yet
+			job.Run(ctx)
+		}
+	})
 	return nil
 }
 

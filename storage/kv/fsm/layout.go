@@ -15,7 +15,7 @@
 //	shard (2 bytes, big endian) | class (1 byte) | key
 //
 // Class 0 is for records of the shard itself, class 1 for the keys of users. The shard number 0xFFFF is for data about
-// the whole store: its [Format], and the keys with [DerivedPrefix]. A value in Pebble is
+// the whole store: its [Format], and the keys with [DerivedPrefix] or [ChangeLogPrefix]. A value in Pebble is
 //
 //	revision (8 bytes, big endian) | data
 //
@@ -53,6 +53,8 @@ const (
 
 	// DerivedPrefix is the Pebble key prefix of the tables that a node computes for itself: class 2 of storeShard.
 	DerivedPrefix = "\xff\xff\x02"
+	// ChangeLogPrefix is the Pebble key prefix of a node's list of recently changed keys: class 3 of storeShard.
+	ChangeLogPrefix = "\xff\xff\x03"
 )
 
 // ErrCorrupt means that a stored value is not in the format of this package.
@@ -92,7 +94,8 @@ func Split(stored []byte) (kv.Index, []byte, error) {
 	return kv.Index(binary.BigEndian.Uint64(stored)), stored[RevisionLen:], nil
 }
 
-func recordKey(s kv.Shard) []byte {
+// RecordKey returns the Pebble key of the Record of a shard.
+func RecordKey(s kv.Shard) []byte {
 	return keys.AppendByte(keys.AppendByte(keys.AppendUint16(nil, uint16(s)), classMeta), 'i')
 }
 
@@ -111,7 +114,7 @@ func (r Record) put(dst []byte) {
 
 // ReadRecord returns the record of a shard; the zero Record if nothing was committed yet.
 func ReadRecord(r Reader, s kv.Shard) (Record, error) {
-	v, closer, err := r.Get(recordKey(s))
+	v, closer, err := r.Get(RecordKey(s))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return Record{}, nil
 	}
@@ -147,5 +150,5 @@ func RaiseIndex(db *pebble.DB, s kv.Shard, least kv.Index) error {
 	rec.Index = least
 	v := make([]byte, recordLen)
 	rec.put(v)
-	return db.Set(recordKey(s), v, pebble.Sync)
+	return db.Set(RecordKey(s), v, pebble.Sync)
 }

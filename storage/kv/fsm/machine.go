@@ -43,7 +43,7 @@ func NewMachine(r Reader, s kv.Shard) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Machine{shard: s, rec: rec, recK: recordKey(s)}, nil
+	return &Machine{shard: s, rec: rec, recK: RecordKey(s)}, nil
 }
 
 // Record returns the record of the shard after the last call of Apply.

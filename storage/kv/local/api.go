@@ -28,6 +28,10 @@ type methods interface {
 	Import(ctx context.Context, s kv.Shard, position uint64, next func() (key, value []byte, err error)) error
 	ImportFrom(ctx context.Context, from *Store, s kv.Shard, position uint64) error
 
+	// Incremental copies.
+	Snapshot(ctx context.Context, read func(Snapshot) error) error
+	TrimChangeLog(ctx context.Context, copied []kv.Index) error
+
 	// Disk space.
 	Admit(ctx context.Context, b *kv.Batch) error
 	Usage() kv.Usage

@@ -36,7 +36,7 @@ func (st *pebbleStore) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (kv.
 	if err := st.throttle(ctx); err != nil {
 		return kv.Result{}, err
 	}
-	pb := st.db.NewBatchWithSize(b.Len() + (len(b.Ops)+2)*batchOverhead)
+	pb := st.db.NewBatchWithSize(b.Len() + (len(b.Ops)+3)*batchOverhead + changesLen(b))
 	index, err := sh.apply(ctx, pb, b)
 	if err != nil {
 		return kv.Result{}, sh.refuse(ctx, b, err)
@@ -72,8 +72,9 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 		_ = pb.Close()
 		return 0, err
 	}
-	// Record the changed keys for derived tables, and the deleted bytes for compaction.
+	// Record the changed keys for derived tables and the change log, and the deleted bytes for compaction.
 	sh.journal(pb, index, b, event)
+	sh.logChanges(pb, index, b)
 	sh.sampleDeletes(b)
 	// Readers that miss a deleted key must wait until this commit is durable.
 	sh.removals.add(b, index, kv.Index(sh.durable.index.Load()))

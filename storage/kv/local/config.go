@@ -36,6 +36,9 @@ type Config struct {
 	WatchBatches int
 	WatchBytes   int
 
+	// ChangeLog makes each commit record its keys, for [Snapshot.Changes]. The owner must call TrimChangeLog.
+	ChangeLog bool
+
 	// DerivedBytes is the memory limit of each derived.Table. A larger table spills to disk.
 	DerivedBytes int
 	// BuildID identifies the code that computes those tables. Empty means a checksum of the executable.

@@ -54,6 +54,7 @@ func (st *pebbleStore) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, posit
 	}
 	if refusal == nil {
 		sh.journal(pb, index, b, event)
+		sh.logChanges(pb, index, b)
 		sh.sampleDeletes(b)
 	}
 	// pb is applied even after a refusal, because it advances the log position.

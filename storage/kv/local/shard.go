@@ -18,9 +18,11 @@ type shard struct {
 	mu struct {
 		sync.Mutex
 		machine *fsm.Machine
+		changes []byte // scratch for logChanges
 	}
 
 	deleted atomic.Uint64 // estimated bytes deleted since the last compaction; see reclaim.go
+	trimmed atomic.Uint64 // index up to which this process has trimmed the change log
 
 	rows     cachedReader
 	durable  progress
