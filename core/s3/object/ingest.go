@@ -249,7 +249,7 @@ func (in *storedBody) add(w *blobpool.Writer) {
 func (bs *dataStore) writeBlob(
 	ctx context.Context, body io.Reader, size int64, pl *blobPlacer, h *checksum.MultiHasher, buf []byte,
 ) (*blobpool.Writer, error) {
-	w, err := bs.blobs.Create(ctx, bs.partition(pl, size), size, pl.owner)
+	w, err := bs.createBlob(ctx, pl, size)
 	if err != nil {
 		return nil, err
 	}
@@ -347,7 +347,7 @@ func readUpTo(r io.Reader, buf []byte) (n int, err error) {
 }
 
 func (bs *dataStore) writeChunk(ctx context.Context, data []byte, pl *blobPlacer, in *storedBody) error {
-	w, err := bs.blobs.Create(ctx, bs.partition(pl, int64(len(data))), int64(len(data)), pl.owner)
+	w, err := bs.createBlob(ctx, pl, int64(len(data)))
 	if err != nil {
 		return err
 	}
@@ -360,6 +360,11 @@ func (bs *dataStore) writeChunk(ctx context.Context, data []byte, pl *blobPlacer
 	}
 	in.add(w)
 	return nil
+}
+
+func (bs *dataStore) createBlob(ctx context.Context, pl *blobPlacer, size int64) (*blobpool.Writer, error) {
+	id := blobref.NewPieceID(pl.n)
+	return bs.blobs.CreateAs(ctx, blobref.Ref{ID: id, Partition: bs.partition(pl, size), Size: size}, pl.owner)
 }
 
 // partition returns the partition for the next blob.

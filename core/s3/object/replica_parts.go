@@ -31,6 +31,7 @@ type partsWriter struct {
 func (w *partsWriter) writePart(ctx context.Context, body io.Reader, p *rows.Part) error {
 	id := rows.NewVersionID(time.Now(), w.upload)
 	backRef := rows.BackRef{Bucket: w.b.ID, Key: w.key, WriteID: id, Upload: w.upload, Number: p.Number}
+	backRef.Content = w.env.content(p.Size)
 	// -1 disables inline storage: parts are always stored in blobs.
 	src := bodySource{body: io.LimitReader(body, p.Size), size: p.Size, inline: -1, cipher: w.env.newCipher(id)}
 	for _, want := range p.Sums {

@@ -128,6 +128,7 @@ func (s *UploadService) storePart(
 		src.cipher = newBodyCipher(sealKey, p.WriteID, encryptionLayers(&u.Detail))
 	}
 	backRef := rows.BackRef{Bucket: b.ID, Key: key, WriteID: p.WriteID, Upload: u.id, Number: number}
+	backRef.Content = contentOf(&u.Detail, src.size)
 	pl := blobPlacer{bucket: b.ID, key: key, id: p.WriteID, owner: backRef.Encode()}
 	// The lease protects the new blobs from garbage collection until the commit.
 	s.leases.AcquireWrite(p.WriteID)

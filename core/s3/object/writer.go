@@ -139,7 +139,7 @@ func (wr *writer) store(
 	// The data may go to blobs, which need a lease against garbage collection until the commit. A negative size is
 	// unknown.
 	if src.size < 0 || src.size > int64(src.inline) {
-		pl.owner = (&rows.BackRef{Bucket: b.ID, Key: key, WriteID: id}).Encode()
+		pl.owner = (&rows.BackRef{Bucket: b.ID, Key: key, WriteID: id, Content: env.content(src.size)}).Encode()
 		wr.leases.AcquireWrite(id)
 		defer wr.leases.ReleaseWrite(id)
 	}

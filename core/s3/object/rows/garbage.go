@@ -74,16 +74,34 @@ type BackRef struct {
 	Upload     VersionID // zero unless the blob belongs to a part
 	Number     int       // number of the part
 	Key        string
+	Content    Content // zero in older blobs, and in those that no client has uploaded
 }
+
+// Content is what is needed to read the blobs of a write without their record. The IDs of such blobs give their order;
+// see blobref.NewPieceID.
+type Content struct {
+	Size int64 // bytes of plaintext; -1 if the client did not declare it
+	Enc  uint8 // as in Detail
+	// The encrypted data key, and the KMS key ID and encryption context that open it.
+	DataKey, KeyID, Context string
+}
+
+// contentSchema is the schema byte of back references with a Content.
+const contentSchema = 3
 
 // annotationSchema is the schema byte of back references of annotations. A release that does not know it returns an
 // error, and so keeps the blob.
 const annotationSchema = 2
 
 func (n *BackRef) Encode() blobref.BackRef {
-	o := make([]byte, 0, 1+8+2*len(n.WriteID)+2+len(n.Key))
+	o := make([]byte, 0, 1+8+2*len(n.WriteID)+2+16+len(n.Key))
 	if n.Annotation {
 		o = append(o, annotationSchema)
+	} else if n.Content.Size != 0 {
+		o = append(binary.BigEndian.AppendUint64(append(o, contentSchema), uint64(n.Content.Size)), n.Content.Enc)
+		for _, field := range [...]string{n.Content.DataKey, n.Content.KeyID, n.Content.Context} {
+			o = append(append(o, byte(len(field))), field...)
+		}
 	} else {
 		o = append(o, Schema)
 	}
@@ -96,12 +114,16 @@ func (n *BackRef) Encode() blobref.BackRef {
 
 func DecodeBackRef(o blobref.BackRef) (n BackRef, err error) {
 	var body []byte
-	if n.Annotation = len(o) > 0 && o[0] == annotationSchema; n.Annotation {
+	hasContent := len(o) > 0 && o[0] == contentSchema
+	if n.Annotation = len(o) > 0 && o[0] == annotationSchema; n.Annotation || hasContent {
 		body = o[1:]
 	} else if body, err = Open(o); err != nil {
 		return BackRef{}, err
 	}
 	r := Decoder{Rest: body}
+	if hasContent {
+		n.Content = r.content()
+	}
 	if id := r.Bytes(8); id != nil {
 		n.Bucket = BucketID(binary.BigEndian.Uint64(id))
 	}
@@ -112,4 +134,15 @@ func DecodeBackRef(o blobref.BackRef) (n BackRef, err error) {
 	}
 	n.Key = string(r.Rest)
 	return n, r.Err
+}
+
+func (r *Decoder) content() (c Content) {
+	if size := r.Bytes(8); size != nil {
+		c.Size = int64(binary.BigEndian.Uint64(size))
+	}
+	c.Enc = r.Byte()
+	for _, field := range [...]*string{&c.DataKey, &c.KeyID, &c.Context} {
+		*field = string(r.Bytes(int(r.Byte())))
+	}
+	return c
 }
