@@ -30,3 +30,23 @@ func (operatorFeatures) Backups(a *actor) workload {
 		cleanUp: func() { a.mustRun("admin", "cold", "forget-backups", destination) },
 	}
 }
+
+// rebuildMetadata replaces the metadata store of all nodes with what the journal has recorded through all the faults.
+func (a *actor) rebuildMetadata() {
+	a.sleep(time.Minute)
+	command := []string{"rebuild", "--force"}
+	for _, n := range a.nodes() {
+		a.require(workSucceeds, n.Abort())
+		command = append(command, n.Data...)
+	}
+	_, err := a.run(command...)
+	a.require(dataStays, err)
+	for _, n := range a.nodes() {
+		a.mustRun("repair", "--forget-lost", n.Data[0])
+		n.Launch()
+	}
+	for _, n := range a.nodes() {
+		a.require(dataStays, n.WaitReady())
+	}
+	a.mustRun("admin", "confirm-original")
+}

@@ -41,6 +41,7 @@ func (w *world) runHistory() {
 	w.together(func() { w.each(all, workload.runUntilCalm) }, w.newOperator("faults").injectFaults)
 
 	w.each(all, workload.runVerify)
+	operator.rebuildMetadata()
 	operator.awaitHealthy()
 	w.each(all, workload.runCleanUp)
 	operator.skipGracePeriods()

@@ -69,10 +69,12 @@ func renameToKept(path string) error {
 
 // Kept returns the directories of the stores and logs that are left for the operator to remove.
 func (d *Dir) Kept() (paths []string) {
-	entries, _ := os.ReadDir(d.storePath) // the directory is open
-	for _, e := range entries {
-		if strings.Contains(e.Name(), keptInfix) {
-			paths = append(paths, filepath.Join(d.storePath, e.Name()))
+	for _, k := range d.working() {
+		entries, _ := os.ReadDir(k.path) // the directory is open
+		for _, e := range entries {
+			if strings.Contains(e.Name(), keptInfix) {
+				paths = append(paths, filepath.Join(k.path, e.Name()))
+			}
 		}
 	}
 	return paths

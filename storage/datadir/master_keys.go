@@ -138,7 +138,7 @@ func (d *Dir) NodeKey() ([]byte, error) {
 }
 
 // MasterKeys returns the master key versions.
-func (s *Store) MasterKeys() ([][]byte, error) { return s.dir.readMasterKeys(false) }
+func (s *Store) MasterKeys() ([][]byte, error) { return s.dir.MasterKeys() }
 
 // MergeMasterKeys adds the master key versions that only another directory has, and returns all versions.
 func (d *Dir) MergeMasterKeys(other string) ([][]byte, error) {

@@ -134,8 +134,8 @@ func (s *Store) Warnings() []string {
 			"run aureole repair %s", d, s.dir.Path()))
 	}
 	if s.dir.KeepOrphans() {
-		found = append(found, "orphaned object data is kept because a repair lost metadata; run aureole repair "+
-			"--forget-lost to allow its deletion")
+		found = append(found, "orphaned object data is kept because a repair or rebuild lost metadata; recover it "+
+			"with aureole admin salvage, then run aureole repair --forget-lost to allow its deletion")
 	}
 	return found
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/journal"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
@@ -63,12 +64,21 @@ func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairRep
 	case lossy && !o.AcceptLoss:
 		return r, ErrWouldLose
 	case lossy:
-		return r, dir.ForgetStarts() // from now on this is the right store
+		// From now on this is the right store.
+		return r, errors.Join(restartJournal(ctx, dir, o.Log), dir.ForgetStarts())
 	case o.AcceptLoss:
 		// Nothing was lost after all, so restore the earlier setting.
 		return r, dir.SetKeepOrphans(lostBefore)
 	}
 	return r, nil
+}
+
+func restartJournal(ctx context.Context, dir *datadir.Dir, log *slog.Logger) error {
+	store, err := openStore(ctx, dir.Store(), log)
+	if err != nil {
+		return err
+	}
+	return errors.Join(journal.Restart(ctx, store), store.Close())
 }
 
 // checkReplicas rejects the repair of a store that has a better replica.

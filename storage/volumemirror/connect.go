@@ -65,7 +65,8 @@ func (s *Set) adopt(ctx context.Context, m *mirror, theirs *greeting) error {
 	case mayYield && (older || theirs.hasMoreThan(s.local.flushes, mine)):
 		s.fail(ErrOutdated)
 		return ErrOutdated
-	case older:
+	// A copy from a later rebuild means that the caller's record is outdated.
+	case older, theirs.completed > 0 && theirs.rebuild > uint64(m.Rebuild):
 		return cmp.Or(s.markStale(ctx), ErrSplitBrain)
 	}
 	s.verified = true

@@ -159,6 +159,7 @@ func Routes() []Route {
 		route("DeleteBackupSchedule", "DELETE backups/schedule", SocketOnly, h.deleteBackupSchedule),
 		route("RecordBackup", "PUT backups/last", SocketOnly, h.recordBackup),
 		route("RestoreBucket", "POST backups/restores", SocketOnly, h.restoreBucket),
+		route("SalvageObjects", "POST salvage", SocketOnly, h.salvage),
 		route("MapStorageClass", "PUT cold/classes/{class}", SocketOnly, h.mapClass),
 		route("ForgetBackups", "DELETE cold/backups?place", SocketOnly, h.forgetBackups),
 		stream(callIAM, "iam/{account}", h.iam),

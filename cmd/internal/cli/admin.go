@@ -19,7 +19,7 @@ func (p *program) admin() *cobra.Command {
 	c.AddCommand(p.adminMessage(), p.adminWhy(), p.adminAccount(), p.adminMFA(), p.adminUser(), p.adminKMS(),
 		p.adminQuota(), p.adminPrices(), p.adminCold(), p.adminReplication(),
 		p.adminPolicy(), p.adminDomain(), p.adminVolume(), p.adminCeph(), p.adminTarget(), p.adminMasterKey(),
-		p.adminRecovery(), p.adminQuarantine(), p.confirmOriginal(), p.restoreToTime(),
+		p.adminRecovery(), p.adminQuarantine(), p.confirmOriginal(), p.restoreToTime(), p.salvage(),
 		p.call("tasks", "Show the running maintenance tasks (scrub, compact, gc, lifecycle) and their last results", 0,
 			"", func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ListTasks(ctx) }),
 		p.call("inventory", "Show a bucket's latest S3 Inventory reports and any errors", 1, "BUCKET",

@@ -117,7 +117,7 @@ func (p *program) root() *cobra.Command {
 	group("Connect to an instance:", p.ssh(), p.console(), p.tunnel())
 	group("Troubleshoot:", p.status(), p.trace(), p.doctor(), p.removeGuests())
 	group("Manage accounts, disks and nodes:", p.admin(), p.usage(), p.ring(), p.cluster(), p.index())
-	group("Protect and recover data:", p.backup(), p.restore(), p.repair(), p.region(), p.backupBucket())
+	group("Protect and recover data:", p.backup(), p.restore(), p.repair(), p.rebuild(), p.region(), p.backupBucket())
 	group("Migrate from another system:", p.migrate())
 	root.AddCommand(p.version(), p.fence(), p.acl(), p.serveLikeMinIO(), p.minioProgram())
 	return root
@@ -183,11 +183,12 @@ func hintFor(err error) string {
 	case errors.Is(err, datadir.ErrInUse) && !errors.Is(err, errStillRunning):
 		return "Stop the other server, or give this one its own --data directory."
 	case errors.Is(err, recovery.ErrUnrepairable):
-		return "Restore a backup with \"aureole restore\". Nothing was removed."
+		return "Run \"aureole rebuild DIR...\", or restore a backup with \"aureole restore\". Nothing was removed."
 	case errors.Is(err, datadir.ErrSetAside):
 		return "Start the server again; it fetches its metadata store from the other nodes."
 	case errors.Is(err, local.ErrDamaged), errors.Is(err, local.ErrEmpty), errors.Is(err, datadir.ErrOtherStore):
-		return "No data was removed. Run \"aureole repair DIR\" on the data directory to see what can be saved, or " +
+		return "No data was removed. Run \"aureole repair DIR\" on the data directory to see what can be saved, " +
+			"\"aureole rebuild DIR...\" to rebuild the metadata from the data disks, or " +
 			"restore a backup with \"aureole restore\"."
 	case errors.Is(err, datadir.ErrNewerSchema), errors.Is(err, backup.ErrNewerFormat):
 		return "Use a newer version of Aureole; nothing was changed."

@@ -25,13 +25,13 @@ func (p *program) repair() *cobra.Command {
 		Long: `Check and repair a stopped server's metadata store. DIR is one of its data directories.
 
 Repairs that lose no data are made automatically. If data is lost, the command lists it and stops. You
-can then restore a backup with "aureole restore", or add --accept-loss to continue with the remaining
-data. Corrupt files are kept.`,
+can then get it back with "aureole rebuild" or "aureole restore", or add --accept-loss to continue with
+the remaining data. Corrupt files are kept.`,
 		Args: args(1, "DIR"),
 	}
 	c.Flags().BoolVar(&accept, "accept-loss", false, "continue without the lost data")
 	c.Flags().BoolVar(&forget, "forget-lost", false,
-		"allow the server to delete object data whose metadata was lost in an earlier repair")
+		"allow the server to delete object data whose metadata was lost in an earlier repair or rebuild")
 	c.RunE = func(c *cobra.Command, a []string) (err error) {
 		path, err := filepath.Abs(a[0])
 		if err != nil {
@@ -42,13 +42,13 @@ data. Corrupt files are kept.`,
 			return err
 		}
 		defer func() { err = errors.Join(err, dir.Close()) }()
+		if forget {
+			return dir.SetKeepOrphans(false)
+		}
 		if dir.Membership() != nil {
 			return fmt.Errorf("%w, and fetches a damaged metadata store from the other nodes when it is started; if "+
 				"it does not, run aureole cluster remove --force there, and join again with empty directories",
 				datadir.ErrInCluster)
-		}
-		if forget {
-			return dir.SetKeepOrphans(false)
 		}
 		var names object.RowNames
 		// names learns from the readable rows, so that the report can name what was lost.
@@ -62,8 +62,8 @@ data. Corrupt files are kept.`,
 			fmt.Fprintln(p.out, "lost:", r.OtherStore)
 		}
 		if errors.Is(err, recovery.ErrWouldLose) {
-			return fmt.Errorf("%w: restore a backup, or continue without it: aureole repair --accept-loss %s", err,
-				dir.Path())
+			return fmt.Errorf("%w: get it back with aureole rebuild or from a backup, or continue without it: "+
+				"aureole repair --accept-loss %s", err, dir.Path())
 		}
 		return err
 	}

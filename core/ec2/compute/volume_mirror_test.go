@@ -164,3 +164,18 @@ func TestOperatorChoosesACopyOnlyAfterAFault(t *testing.T) {
 		t.Errorf("the instance starts on %s, want the host of the good copy, %s", got, v.MirrorHost)
 	}
 }
+
+func TestRebuiltStorePromotesNoMirror(t *testing.T) {
+	c, ctx := openHosts(t, 3), t.Context()
+	testutil.Must(t, c.ChangeSettings(ctx, c.who.AccountID, func(s *records.Settings) { s.Mirror = true }))
+	before := c.mirrorRoot(t, testutil.MustGet(c.Run(ctx, c.who, c.input(1, 1)))(t).Instances[0])
+	testutil.Must(t, records.DistrustMirrors(ctx, c.store))
+	if c.services.Hosting.MarkMirrorInSync(ctx, before) == nil {
+		t.Error("a comparison from before the rebuild was accepted")
+	}
+	read := func() *records.Volume { return testutil.MustGet(c.Volume(ctx, before.Account, before.ID))(t) }
+	testutil.Must(t, c.services.Hosting.VolumeCreated(ctx, read(), "lost"))
+	if v := read(); v.Host != before.Host || v.RebuildEpoch != before.RebuildEpoch {
+		t.Errorf("the mirror was promoted or discarded: %+v", v.Mirror)
+	}
+}

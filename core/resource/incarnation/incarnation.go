@@ -119,6 +119,11 @@ func ConfirmedAt(ctx context.Context, store kv.Store) (int64, error) {
 	return s.Confirmed, s.err()
 }
 
+// MarkRebuilt makes a metadata store that was rebuilt from the journal an unconfirmed copy.
+func MarkRebuilt(ctx context.Context, store kv.Store) error {
+	return update(ctx, store, func(s *state) { s.Reason, s.Vouchers = "its metadata store was rebuilt", nil })
+}
+
 // Confirm records the operator's statement that this region is the original, and reports whether it was unconfirmed.
 // The region then takes over its witnesses, so that any other copy that uses them becomes unconfirmed.
 func Confirm(ctx context.Context, store kv.Store) (changed bool, _ error) {

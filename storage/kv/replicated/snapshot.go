@@ -27,10 +27,27 @@ import (
 // The logs begin with a snapshot, so every new node gets a snapshot, which includes the rows that state had before
 // there was a log.
 func Bootstrap(ctx context.Context, state, log *local.Store, id string) error {
-	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(id), Address: raft.ServerAddress(id)}}}
+	return bootstrap(ctx, state, log, 1, 0, func(kv.Shard) []string { return []string{id} })
+}
+
+// BootstrapRebuilt is Bootstrap for a node of a cluster that has lost all its replicas. Every node must get the same
+// state, time and voters. Terms and positions are derived from the time, so they exceed those of any replica that
+// returns from before the loss, and that replica is overwritten.
+func BootstrapRebuilt(ctx context.Context, state, log *local.Store, at time.Time, voters func(kv.Shard) []string) error {
+	return bootstrap(ctx, state, log, uint64(at.Unix()), uint64(at.UnixMicro()), voters)
+}
+
+func bootstrap(
+	ctx context.Context, state, log *local.Store, term, minIndex uint64, voters func(kv.Shard) []string,
+) error {
 	for s := range kv.Shard(state.Shards()) {
-		index := state.Position(s) + 2 // the Raft library would send entry 1 without checking what came before
-		text, err := json.Marshal(snapshotMeta(index, 1, alone, index))
+		var c raft.Configuration
+		for _, id := range voters(s) {
+			c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
+		}
+		// The Raft library would send entry 1 without checking what came before.
+		index := max(state.Position(s)+2, minIndex)
+		text, err := json.Marshal(snapshotMeta(index, term, c, index))
 		if err == nil {
 			// A nil batch only advances the state's log position.
 			_, err = state.Apply(ctx, s, nil, index)
@@ -38,9 +55,9 @@ func Bootstrap(ctx context.Context, state, log *local.Store, id string) error {
 		if err == nil {
 			b := new(kv.Batch)
 			b.IfAbsent([]byte(keyTerm))
-			b.Put([]byte(keyTerm), kv.EncodeCounter(1))
+			b.Put([]byte(keyTerm), kv.EncodeCounter(int64(term)))
 			b.Put([]byte(keySnapshot), text)
-			b.Put(entryKey(index), placeholder(1))
+			b.Put(entryKey(index), placeholder(term))
 			_, err = log.Commit(ctx, s, b)
 		}
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -84,6 +85,13 @@ func Isolate(dir string) error {
 		return nil
 	}
 	return writeRecord(vfs.Default, dir, record{epoch + takeover, id, []uint64{id}})
+}
+
+// Supersede makes a closed store that was created from scratch the only replica. Its epoch is derived from the time, so
+// that it is newer than any replica on a disk that returns.
+func Supersede(dir string) error {
+	id := newID()
+	return writeRecord(vfs.Default, dir, record{uint64(time.Now().UnixNano()), id, []uint64{id}})
 }
 
 func readRecord(fsys vfs.FS, dir string) (r record, err error) {
