@@ -1,6 +1,7 @@
 package quick
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 const sseHeader = "x-amz-server-side-encryption"
@@ -160,4 +162,38 @@ func (c *client) wantSalvaged(lost map[string]string) {
 	if keys := c.must(s3("GET", "/found", "")).Texts("Key"); len(keys) != 6 {
 		c.t.Errorf("salvaged %q, want 6 objects", keys)
 	}
+}
+
+func TestNodeReportsCommitsThatTheClusterHasLost(t *testing.T) {
+	t.Parallel()
+	cloudtest.Run(t, func(t *testing.T, cloud *cloudtest.Cloud) {
+		nodes := cloud.StartCluster(3)
+		a, b, c := nodes[0], nodes[1], nodes[2]
+		put := func(n *cloudtest.Node, key string) {
+			for range 25 {
+				newClient(t, n).must(s3("PUT", "/files/"+key, key))
+			}
+		}
+		newClient(t, a).must(s3("PUT", "/files", ""))
+		testutil.Must(t, errors.Join(b.Stop(), c.Stop()))
+		snapshot := copyFiles(t, cloud, c.Data[0])
+		testutil.Must(t, os.Remove(filepath.Join(snapshot, "original"))) // a disk snapshot is not recognized as a copy
+		testutil.Must(t, c.Start())
+		put(a, "lost")
+		testutil.Must(t, errors.Join(a.Stop(), c.Stop(), os.RemoveAll(c.Data[0]), os.Rename(snapshot, c.Data[0])))
+		b.Launch()
+		testutil.Must(t, errors.Join(c.Start(), b.WaitReady()))
+		put(b, "kept")
+
+		err := a.Start()
+		time.Sleep(15 * time.Second)
+		if err = errors.Join(err, a.Stop()); !errors.Is(err, datadir.ErrSetAside) {
+			t.Fatalf("the node with the lost commits ended with %v, want it to set its store aside", err)
+		}
+		testutil.Must(t, a.Start()) // as "aureole serve" does
+		newClient(t, a).want(s3("GET", "/files", ""), "Key", "kept")
+		if status := fmt.Sprint(a.CLI("status")); !strings.Contains(status, "acknowledged writes were lost") {
+			t.Errorf("the status does not report the loss:\n%s", status)
+		}
+	})
 }

@@ -4,8 +4,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -140,4 +142,43 @@ func discard(path string) error {
 		return err
 	}
 	return os.RemoveAll(trash)
+}
+
+const divergedInfix = ".diverged-"
+
+// setDivergedAside keeps the closed store and log of a node after replicated.ErrDiverged, and leaves empty damaged ones.
+// So the next start takes everything from the other nodes.
+func (s *Store) setDivergedAside(cause error) error {
+	store := append(s.mirror.InUse(), s.dir.Store())[0]
+	err := mirrorfs.Isolate(store)
+	// The log goes last. It has the evidence, which is needed again after a crash in between.
+	for _, path := range []string{store, store + logSuffix} {
+		if err == nil {
+			err = os.MkdirAll(path+damagedSuffix, 0o700)
+		}
+		if err == nil {
+			err = Rename(path, path+divergedInfix+time.Now().UTC().Format("20060102T150405Z"))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("set the diverged store aside: %w", err)
+	}
+	return fmt.Errorf("%w: %w", ErrSetAside, cause)
+}
+
+// findDiverged returns the stores that setDivergedAside has kept in a data directory.
+func findDiverged(path string) (found []string) {
+	names, _ := fs.Glob(os.DirFS(path), "store"+divergedInfix+"*") // fails only for a bad pattern
+	for _, name := range names {
+		found = append(found, filepath.Join(path, name))
+	}
+	return found
+}
+
+// Diverged returns the stores with commits that the cluster has lost, as found when d was opened.
+func (d *Dir) Diverged() (found []string) {
+	for _, k := range d.all() {
+		found = append(found, k.diverged...)
+	}
+	return found
 }

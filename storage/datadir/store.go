@@ -12,6 +12,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 	"github.com/aureole-cloud/aureole/storage/lock"
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
@@ -107,6 +108,9 @@ func OpenRemoteStore(ctx context.Context, dir *Dir, log *slog.Logger) (*Store, e
 func (s *Store) Close() error {
 	if err := s.KV.Close(); err != nil {
 		return err
+	}
+	if e := s.KV.Engine(); e != nil && errors.Is(e.Err(), replicated.ErrDiverged) {
+		return s.setDivergedAside(replicated.ErrDiverged)
 	}
 	return errors.Join(s.setAside(s.dir.Store(), damageOf(s.KV.Store)), s.setAside(s.dir.Log(), damageOf(s.log)))
 }

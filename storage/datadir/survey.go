@@ -27,7 +27,8 @@ type contents struct {
 	epoch     uint64 // epoch of its copy of the metadata store
 	alone     uint64 // see aloneFile
 	hasStore  bool
-	hasGuests bool // it holds instances or their volumes
+	hasGuests bool     // it holds instances or their volumes
+	diverged  []string // see Dir.Diverged
 }
 
 // owner returns the id of the server to which the directory belongs, or "".
@@ -53,6 +54,7 @@ func inspect(path string) contents {
 	guests, _ := fs.Glob(os.DirFS(path), "machines/*/*")
 	c.storeOnly, c.epoch = exists(filepath.Join(path, storeLabel)), mirrorfs.Epoch(StoreDir(path))
 	c.hasStore, c.hasGuests = len(files) > 1 || exists(StoreDir(path)+damagedSuffix), len(guests) > 0
+	c.diverged = findDiverged(path)
 	return c
 }
 

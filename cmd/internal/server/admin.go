@@ -100,6 +100,7 @@ func (s *Server) process() health.Process {
 	}
 	return health.Process{
 		AgentStarting: s.host.supervisor.Starting(), Stopping: s.draining.Load(), Warnings: s.warnings(),
+		Diverged: s.dir.Diverged(),
 	}
 }
 

@@ -58,6 +58,7 @@ type Process struct {
 	Starting, AgentStarting, Stopping bool
 
 	Warnings []string // warnings from this server's local components, each with its remedy
+	Diverged []string // directories of metadata stores with commits that the cluster has lost
 }
 
 // Report is a node's own health report. The JSON names are part of the wire format between nodes of different versions.
@@ -220,6 +221,12 @@ func Assess(o Observation) Verdict {
 	a.audits()
 	for _, what := range o.Records.Backups {
 		a.add(KindBackup, "", "%s", what)
+	}
+	for _, dir := range o.Diverged {
+		a.add(KindLoss, "recover large objects with aureole admin salvage; then move that directory away "+
+			"and restart the node",
+			"acknowledged writes were lost because a node was rolled back; node %s has kept them in %s",
+			a.name(o.Self), dir)
 	}
 	for _, text := range o.Warnings {
 		if o.Roster != nil {

@@ -200,6 +200,9 @@ func (m machine) Apply(e *raft.Log) any {
 	if p := m.proposals[c.id]; p != nil {
 		p.finish(o)
 	}
+	if e.Index > m.lastApplied.index {
+		m.lastApplied = entryID{e.Index, e.Term}
+	}
 	if e.Term > m.term {
 		m.term = e.Term
 		for _, p := range m.proposals {

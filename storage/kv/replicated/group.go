@@ -48,10 +48,13 @@ type group struct {
 	outdated         atomic.Bool               // the replica may have been restored from an older copy; see witness.go
 	requiredPosition atomic.Uint64             // while outdated: the position that another node saw this node apply
 	resumes          atomic.Pointer[time.Time] // see Pause
+	savedCommitted   entryID                   // see saveCommitted
 
 	mu        sync.Mutex
 	proposals map[proposalID]*proposal
 	term      uint64 // term of the last entry that was applied
+	// lastApplied is the latest entry that was ever applied, also before a restart; see diverged.go.
+	lastApplied entryID
 }
 
 func openGroup(st *Store, s kv.Shard) (*group, error) {
@@ -75,6 +78,9 @@ func openGroup(st *Store, s kv.Shard) (*group, error) {
 		return nil, fmt.Errorf("%w: the log is empty", ErrMismatch)
 	}
 	g.applied.Store(position)
+	if err := g.loadCommitted(); err != nil {
+		return nil, err
+	}
 
 	c := raft.DefaultConfig()
 	c.LocalID, c.Logger, c.NoLegacyTelemetry = raft.ServerID(st.id), hclog.NewNullLogger(), true

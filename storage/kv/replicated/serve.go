@@ -127,6 +127,12 @@ func (g *group) serveAppend(leader string, d *peer.Decoder) ([]byte, error) {
 		last++
 		req.Entries = append(req.Entries, decodeEntry(d, last))
 	}
+	if d.Err == nil {
+		d.Err = g.checkHistory(req.Term, entryID{req.PrevLogEntry, req.PrevLogTerm})
+	}
+	for i := 0; i < len(req.Entries) && d.Err == nil; i++ {
+		d.Err = g.checkHistory(req.Term, entryID{req.Entries[i].Index, req.Entries[i].Term})
+	}
 	if d.Err != nil {
 		return nil, d.Err
 	}

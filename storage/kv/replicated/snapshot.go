@@ -213,6 +213,9 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 	if req.Term != g.raft.CurrentTerm() { // heartbeats resolve the difference in terms
 		return nil, errNotLeader
 	}
+	if err := g.checkHistory(req.Term, entryID{req.LastLogIndex, req.LastLogTerm}); err != nil {
+		return nil, err
+	}
 	g.abandonProposals()
 	has := g.applied.Load() >= req.LastLogIndex
 	if err := c.Send(peer.Message{}.Bool(has)); err != nil {

@@ -179,6 +179,7 @@ func (t transport) requestAllPreVotes(req *raft.RequestPreVoteRequest, resp *raf
 // witness records how far the other nodes have applied their logs, and notices when this node is no longer outdated.
 func (st *Store) witness() {
 	control := st.groups[kv.Control]
+	defer st.saveCommitted()
 	for peer.Sleep(st.lifetime, peer.UntilTick(2*st.cfg.Election)) {
 		var all sync.WaitGroup
 		for _, s := range control.servers() {
@@ -198,6 +199,7 @@ func (st *Store) witness() {
 				})
 			}
 		}
+		all.Go(st.saveCommitted)
 		all.Wait()
 		st.unmarkOutdated()
 	}
