@@ -198,6 +198,10 @@ bench/balancer: setup/system ## load balancers against plain routing and HAProxy
 bench/rbd: setup/ceph ## a volume in Ceph against bare QEMU on the same pool; needs root, 2 minutes
 	$(GO) test -tags system,long,mirrors -run '^$$' -bench RBD -benchtime 41x ./core/host/agent/volume
 
+bench/backup: ## a backup against cp and sync, and the CPU cost of the metadata journal; 3 minutes
+	$(GO) test -run '^$$' -bench Backup -benchtime 5x ./integration/backup
+	$(GO) test -run '^$$' -bench Journal -benchtime 30x ./integration/backup
+
 bench/years: setup/system ## the seeks and the speed of a scrub, and uploads beside a frozen disk; needs root
 	$(GO) test -tags system,long -count=1 -timeout 30m -v -run InOrder -bench . -benchtime 1x ./integration/years
 

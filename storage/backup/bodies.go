@@ -12,37 +12,40 @@ import (
 	"github.com/aureole-cloud/aureole/storage/erasure"
 )
 
-// minUnpackedSize is the minimum size of a blob that gets pieces (repository files) of its own. These pieces do not
-// depend on the neighboring blobs, so they need not be written again after an interrupted backup.
-const minUnpackedSize = 4 << 20
+// windowBlobs is the number of listed blobs at which the new ones among them are copied. Each takes about 500 bytes of
+// memory.
+const windowBlobs = 1 << 17
 
-// maxPendingEntries is the maximum number of index entries that wait for the hash of the current piece.
-const maxPendingEntries = 1 << 16
-
-// AddBodies adds the blobs of all devices, each once, in the order of their partitions. If a replica is damaged, the
-// replica on another device is used. Fragments are decoded, so a backup has whole blobs. A blob that cannot be read is
-// omitted; see [Writer.Lost].
+// AddBodies adds the blobs of all devices, each once. If a replica is damaged, the replica on another device is used.
+// Fragments are decoded, so a backup has whole blobs. A blob that cannot be read is omitted; see [Writer.Lost]. So is
+// the metadata journal, since a backup has the metadata store itself.
+//
+// The index is in the order of the partitions, but the blobs are read in disk order, one window at a time.
 func (w *Writer) AddBodies(devices []blobpool.Device, partitions int) error {
-	b := bodies{w: w, devices: devices}
+	b := bodies{w: w}
+	for _, d := range devices {
+		b.disks = append(b.disks, &disk{Device: d})
+	}
 	if w.prev != nil {
 		b.old.repo, b.old.chunks = w.repo, w.prev.Index
 	}
 	// Small partitions are listed together, because each listing of a device on another node costs an RPC.
 	for p, span := 0, 1; p < partitions; {
-		before, end := w.m.Blobs, min(p+span, partitions)
-		if err := b.partitions(blobref.Partition(p), blobref.Partition(end)); err != nil {
+		before, end := len(b.window), min(p+span, partitions)
+		if err := b.list(blobref.Partition(p), blobref.Partition(end)); err != nil {
 			return err
 		}
 		p = end
-		if w.m.Blobs-before < 1000 {
+		if len(b.window)-before < 1000 {
 			span = min(2*span, 64)
 		}
+		if len(b.window) >= windowBlobs || p == partitions {
+			if err := b.flushWindow(); err != nil {
+				return err
+			}
+		}
 	}
-	if err := b.seal(); err != nil {
-		return err
-	}
-	b.full = append(b.full, b.open)
-	if err := b.flushIndex(); err != nil {
+	if err := b.flushChunk(); err != nil {
 		return err
 	}
 	return context.Cause(w.ctx)
@@ -53,29 +56,33 @@ func (w *Writer) Lost(id blobref.ID) error { return w.lost[id] }
 
 // bodies is the state of AddBodies.
 type bodies struct {
-	w       *Writer
-	devices []blobpool.Device
-	codec   erasure.Codec
+	w     *Writer
+	disks []*disk
+	codec erasure.Codec
 
 	old  cursor // the index of the previous backup
 	last *Entry // the current entry of old
 	done bool   // old is at its end
 
-	buf   *[]byte // the piece that is being filled
-	piece *Hash   // hash of that piece, to which its locations point
-
-	open    []Entry   // entries of the chunk that is being filled
-	full    [][]Entry // chunks that wait for the hash of the piece
-	waiting int       // entries in full
+	window []*listed // in index order
+	chunk  []Entry   // entries of the index chunk that is being filled
 }
 
-// partitions lists the partitions [from, to) on all devices, groups the replicas and fragments by blob, and adds each
-// blob once.
-func (b *bodies) partitions(from, to blobref.Partition) error {
+// listed is a blob of the current window.
+type listed struct {
+	Entry
+	copies []found // nil if the previous backup has the blob
+	lost   error
+}
+
+// list adds the blobs of the partitions [from, to) to the window.
+func (b *bodies) list(from, to blobref.Partition) error {
 	var all []found
-	for _, d := range b.devices {
+	for _, d := range b.disks {
 		err := d.Each(b.w.ctx, from, to, func(in blob.Info) error {
-			all = append(all, found{in.Ref, d})
+			if !in.Ref.ID.IsJournal() {
+				all = append(all, found{in.Ref, d, in.Created.UnixNano()})
+			}
 			return nil
 		})
 		if err != nil {
@@ -88,37 +95,15 @@ func (b *bodies) partitions(from, to blobref.Partition) error {
 		for n < len(all) && all[n].ref.ID == all[0].ref.ID {
 			n++
 		}
-		if err := b.add(all[:n]); err != nil {
+		l := &listed{Entry: Entry{Ref: all[0].ref.Blob()}, copies: all[:n]}
+		if old, err := b.previousEntry(l.Ref); err != nil {
 			return err
+		} else if old != nil {
+			l.Entry, l.copies = *old, nil
 		}
-		all = all[n:]
+		b.window, all = append(b.window, l), all[n:]
 	}
 	return nil
-}
-
-// add adds one blob, given all of its replicas and fragments.
-func (b *bodies) add(copies []found) error {
-	ref := copies[0].ref.Blob()
-	old, err := b.previousEntry(ref)
-	if err != nil {
-		return err
-	}
-	b.w.m.Blobs++
-	b.w.m.Bytes += ref.Size
-	if old != nil {
-		return b.enter(*old)
-	}
-	// owner is the length of the blob's back reference, which is stored before its data.
-	at, owner, err := b.read(copies)
-	if err != nil {
-		return err
-	}
-	if at == nil {
-		b.w.m.Blobs--
-		b.w.m.Bytes -= ref.Size
-		return nil // the blob is lost
-	}
-	return b.enter(Entry{Ref: ref, owner: owner, at: at})
 }
 
 // previousEntry returns the blob's entry in the previous backup, if all its pieces still exist.
@@ -159,122 +144,35 @@ func (b *bodies) previousEntry(ref blobref.Ref) (*Entry, error) {
 	return nil, nil
 }
 
-// read copies a blob into pieces. If there is no good replica, it returns nil and records the reason.
-func (b *bodies) read(copies []found) (at []location, owner int, err error) {
-	w, ref := b.w, copies[0].ref.Blob()
-	if err := w.pace(int(ref.Size) + 1); err != nil {
-		return nil, 0, err
+// flushWindow copies the window's new blobs, and adds all of its blobs to the index.
+func (b *bodies) flushWindow() error {
+	if err := b.copyNew(); err != nil {
+		return err
 	}
-	if ref.Size >= minUnpackedSize {
-		if err := b.seal(); err != nil {
-			return nil, 0, err
-		}
-	}
-	body := &packed{b: b}
-	back, err := ownerOf(w.ctx, copies)
-	if err == nil {
-		_, err = body.Write(back)
-	}
-	if err == nil {
-		err = b.copy(copies, body)
-	}
-	switch {
-	case err == nil && ref.Size >= minUnpackedSize:
-		return body.at, len(back), b.seal()
-	case err == nil:
-		return body.at, len(back), nil
-	case w.ctx.Err() != nil:
-		return nil, 0, context.Cause(w.ctx)
-	}
-	w.lost[ref.ID] = err
-	// body.err is nil unless writing to the repository failed. An unreadable blob does not fail the backup.
-	return nil, 0, body.err
-}
-
-// packed is a writer that appends to the current piece and the following pieces, and records the locations.
-type packed struct {
-	b   *bodies
-	at  []location
-	n   int64
-	err error
-}
-
-func (p *packed) Write(data []byte) (int, error) {
-	b := p.b
-	total := len(data)
-	for len(data) > 0 {
-		if b.buf != nil && len(*b.buf) == pieceSize {
-			if p.err = b.seal(); p.err != nil {
-				return total - len(data), p.err
-			}
-		}
-		if b.buf == nil {
-			b.buf = b.w.buffers.Get().(*[]byte)
-			*b.buf = (*b.buf)[:0]
-			b.piece = new(Hash)
-		}
-		off := len(*b.buf)
-		k := min(len(data), pieceSize-off)
-		*b.buf = append(*b.buf, data[:k]...)
-		if last := len(p.at) - 1; last >= 0 && p.at[last].piece == b.piece {
-			p.at[last].length += int64(k)
-		} else {
-			p.at = append(p.at, location{piece: b.piece, offset: int64(off), length: int64(k)})
-		}
-		data = data[k:]
-		p.n += int64(k)
-	}
-	return total, nil
-}
-
-// seal completes the current piece. Afterwards all complete chunks of the index know the hashes of their pieces.
-func (b *bodies) seal() error {
-	if b.buf != nil {
-		buf := b.buf
-		h, err := b.w.put(*buf, func() { b.w.buffers.Put(buf) })
-		if err != nil {
-			return err
-		}
-		// This fills in the hash for every location that points to the piece.
-		*b.piece = h
-		b.buf, b.piece = nil, nil
-	}
-	return b.flushIndex()
-}
-
-// enter adds an entry to the index.
-func (b *bodies) enter(e Entry) error {
-	b.open = append(b.open, e)
-	// Chunk boundaries depend on blob IDs, so unchanged index chunks are reused by the next backup.
-	if !endsChunk(e.Ref.ID) {
-		return nil
-	}
-	b.full = append(b.full, b.open)
-	b.waiting += len(b.open)
-	b.open = nil
-	// With no piece being filled, all hashes are known.
-	if b.buf == nil {
-		return b.flushIndex()
-	}
-	if b.waiting > maxPendingEntries {
-		return b.seal()
-	}
-	return nil
-}
-
-// flushIndex writes the complete chunks. The current piece must be empty, or belong to a blob that is not in the index
-// yet.
-func (b *bodies) flushIndex() error {
-	for _, entries := range b.full {
-		if len(entries) == 0 {
+	for _, l := range b.window {
+		if l.lost != nil {
+			b.w.lost[l.Ref.ID] = l.lost
 			continue
 		}
-		h, err := b.w.put(encodeChunk(entries), func() {})
-		if err != nil {
-			return err
+		b.w.m.Blobs++
+		b.w.m.Bytes += l.Ref.Size
+		b.chunk = append(b.chunk, l.Entry)
+		// Chunk boundaries depend on blob IDs, so unchanged index chunks are reused by the next backup.
+		if endsChunk(l.Ref.ID) {
+			if err := b.flushChunk(); err != nil {
+				return err
+			}
 		}
-		b.w.m.Index = append(b.w.m.Index, h)
 	}
-	b.full, b.waiting = nil, 0
+	b.window = nil
 	return nil
+}
+
+func (b *bodies) flushChunk() error {
+	if len(b.chunk) == 0 {
+		return nil
+	}
+	h, err := b.w.put(encodeChunk(b.chunk), func() {})
+	b.w.m.Index, b.chunk = append(b.w.m.Index, h), nil
+	return err
 }

@@ -57,7 +57,7 @@ type Blob struct {
 
 const (
 	// number of entries that are sorted by location, so that pieces are read as few times as possible
-	restoreWindow  = 1 << 16
+	restoreWindow  = 2 * windowBlobs
 	restoreWorkers = 32 // blobs written concurrently, so that they share syncs
 	restorePieces  = 8  // pieces kept in memory
 )

@@ -13,12 +13,13 @@ import (
 
 // found is a replica or a fragment, and the device that has it.
 type found struct {
-	ref blobref.Ref
-	dev blobpool.Device
+	ref     blobref.Ref
+	dev     *disk
+	created int64 // in Unix nanoseconds
 }
 
 func (f found) read(ctx context.Context, w io.Writer, off, n int64) error {
-	return blobpool.ReadRange(ctx, f.dev, f.ref, w, off, n)
+	return blobpool.ReadRange(ctx, f.dev.Device, f.ref, w, off, n)
 }
 
 // ownerOf returns the back reference of a blob from the first header that can be read.
@@ -35,8 +36,8 @@ func ownerOf(ctx context.Context, sources []found) (_ blobref.BackRef, why error
 
 // copy appends the data of a blob. It tries each replica and the fragments of each code, and resumes where the last
 // attempt has ended.
-func (b *bodies) copy(sources []found, to *packed) (why error) {
-	ctx, start, size := b.w.ctx, to.n, sources[0].ref.Blob().Size
+func (t *batch) copy(sources []found, to *packed) (why error) {
+	ctx, start, size := t.ctx, to.n, sources[0].ref.Blob().Size
 	var decoded []blobref.Code
 	for _, s := range sources {
 		var err error
@@ -54,7 +55,7 @@ func (b *bodies) copy(sources []found, to *packed) (why error) {
 					fragments = append(fragments, erasure.Source{Ref: f.ref, Read: f.read})
 				}
 			}
-			decoder := b.codec.NewDecoder(fragments)
+			decoder := t.codec.NewDecoder(fragments)
 			_, err = decoder.WriteRange(ctx, to, off, size-off)
 			err = errors.Join(err, decoder.Close())
 		}

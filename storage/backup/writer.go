@@ -33,11 +33,11 @@ type Options struct {
 	// backup's entries for tables and blobs without reading the data.
 	Trusted func(*Manifest) bool
 
-	// Pace is called before n bytes are read; nil means no limit.
+	// Pace is called before n bytes are read, also concurrently; nil means no limit.
 	Pace func(ctx context.Context, n int) error
 }
 
-// uploads is the number of pieces (content-addressed data files) that are written concurrently. Each needs a buffer of
+// uploads is the number of pieces (content-addressed data files) of metadata that are written concurrently. Each needs a buffer of
 // pieceSize.
 const uploads = 2
 
@@ -54,9 +54,10 @@ type Writer struct {
 	held   context.Context // canceled when the lock of the repository is lost
 	ctx    context.Context // canceled with held, and when a piece cannot be written
 
-	uploads *errgroup.Group
-	buffers sync.Pool
-	lost    map[blobref.ID]error // blobs without a readable replica
+	uploads  *errgroup.Group
+	claiming sync.Mutex
+	buffers  sync.Pool
+	lost     map[blobref.ID]error // blobs without a readable replica
 }
 
 // Begin locks the repository, and reads which backups and pieces it has.
@@ -123,28 +124,43 @@ func (w *Writer) Close() error {
 	return errors.Join(err, w.unlock())
 }
 
-func (w *Writer) pace(n int) error {
+func (w *Writer) pace(ctx context.Context, n int) error {
 	if w.opts.Pace == nil {
-		return w.ctx.Err()
+		return ctx.Err()
 	}
-	return w.opts.Pace(w.ctx, n)
+	return w.opts.Pace(ctx, n)
+}
+
+// claim returns the hash of a piece, and whether the caller must write it. It may be called concurrently.
+func (w *Writer) claim(data []byte) (h Hash, isNew bool) {
+	h = w.repo.hash(data)
+	w.claiming.Lock()
+	defer w.claiming.Unlock()
+	if _, ok := w.have[h]; ok {
+		return h, false
+	}
+	w.have[h] = int64(len(data))
+	w.m.NewBytes += int64(len(data))
+	return h, true
+}
+
+func (w *Writer) write(ctx context.Context, h Hash, data []byte) error {
+	if err := w.repo.target.Put(ctx, pieceName(h), data); err != nil {
+		return fmt.Errorf("backup: write to %s: %w", w.repo.target, err)
+	}
+	return nil
 }
 
 // put writes a piece in the background, unless it exists. done is called when data is no longer needed.
 func (w *Writer) put(data []byte, done func()) (Hash, error) {
-	h := w.repo.hash(data)
-	if _, ok := w.have[h]; ok || w.ctx.Err() != nil {
+	h, isNew := w.claim(data)
+	if !isNew || w.ctx.Err() != nil {
 		done()
 		return h, context.Cause(w.ctx)
 	}
-	w.have[h] = int64(len(data))
-	w.m.NewBytes += int64(len(data))
 	w.uploads.Go(func() error {
 		defer done()
-		if err := w.repo.target.Put(w.ctx, pieceName(h), data); err != nil {
-			return fmt.Errorf("backup: write to %s: %w", w.repo.target, err)
-		}
-		return nil
+		return w.write(w.ctx, h, data)
 	})
 	return h, nil
 }
@@ -197,7 +213,7 @@ func (w *Writer) AddFile(name, path string, check func(ctx context.Context, path
 	}
 	for left := file.Size; left > 0; {
 		n := int(min(left, int64(size)))
-		if err := w.pace(n); err != nil {
+		if err := w.pace(w.ctx, n); err != nil {
 			return err
 		}
 		b := w.buffers.Get().(*[]byte)

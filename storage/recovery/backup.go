@@ -28,7 +28,7 @@ type Options struct {
 	NewPassphrase bool
 	Scheduled     bool // see backup.Manifest
 
-	Rate    int64 // maximum number of bytes read per second; 0 means no limit
+	Rate    int64 // of reading; see Pace
 	Log     *slog.Logger
 	Network platform.Network // used to reach the devices of other nodes
 
@@ -60,7 +60,7 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 		return nil, err
 	}
 	w, err := repo.Begin(ctx, backup.Options{
-		Created: s.Taken, BinaryVersion: o.BinaryVersion, Server: server, Source: manifest.ID, Pace: Pace(o.Rate),
+		Created: s.Taken, BinaryVersion: o.BinaryVersion, Server: server, Source: manifest.ID, Pace: Pace(o.Rate, s.Busy),
 		Signers: keys.signers, Trusted: keys.signed, Scheduled: o.Scheduled, Epoch: s.Epoch,
 	})
 	if err != nil {

@@ -13,12 +13,26 @@ import (
 	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
-// DefaultRate is the default limit for the bytes that a backup reads per second. On two cores, twice this rate lowered
-// the throughput of requests by 6 to 10 %.
-const DefaultRate = 32 << 20
+// AutoRate is the rate that has no limit on an idle server, and is busyRate while the server has clients.
+const AutoRate = -1
 
-// Pace returns a function that limits throughput to perSecond bytes. 0 means no limit.
-func Pace(perSecond int64) func(context.Context, int) error {
+// busyRate is in bytes per second. On two cores, twice this rate lowered the throughput of requests by 6 to 10 %.
+const busyRate = 32 << 20
+
+// Busy reports whether a server has clients now. nil stands for a stopped server.
+type Busy func() bool
+
+// Pace returns a function that limits throughput to perSecond bytes, which may be AutoRate. 0 means no limit.
+func Pace(perSecond int64, busy Busy) func(context.Context, int) error {
+	if perSecond == AutoRate && busy != nil {
+		limited := Pace(busyRate, nil)
+		return func(ctx context.Context, n int) error {
+			if busy() {
+				return limited(ctx, n)
+			}
+			return ctx.Err()
+		}
+	}
 	if perSecond <= 0 {
 		return func(ctx context.Context, _ int) error { return ctx.Err() }
 	}
@@ -36,13 +50,13 @@ func Pace(perSecond int64) func(context.Context, int) error {
 	}
 }
 
-// Throttled returns a target that writes only a tenth of the time if the backup is on the same disk as the data, so
-// that the server can use the disk. How much it writes in that time depends on how fast and how busy the disk is.
-func Throttled(t backup.Target, place, data string) backup.Target {
-	if IsBucket(place) || diskOf(place) != diskOf(data) {
+// Throttled returns a target that writes only a tenth of the time if the backup is on the same disk as the data
+// and the server is busy. How much it writes in that time depends on how fast and how busy the disk is.
+func Throttled(t backup.Target, place, data string, busy Busy) backup.Target {
+	if busy == nil || IsBucket(place) || diskOf(place) != diskOf(data) {
 		return t
 	}
-	return &throttled{Target: t}
+	return &throttled{Target: t, busy: busy}
 }
 
 // diskOf returns the device number of the file system that path is on or will be on, or 0 if it is unknown.
@@ -69,11 +83,15 @@ const minThrottledWrite = 1 << 20
 
 type throttled struct {
 	backup.Target
-	mu lock.Mutex
+	busy Busy
+	mu   lock.Mutex
 }
 
 // Put implements backup.Target.
 func (c *throttled) Put(ctx context.Context, name string, data []byte) error {
+	if !c.busy() {
+		return c.Target.Put(ctx, name, data)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	begin := time.Now()

@@ -35,9 +35,10 @@ type Snapshot struct {
 	Taken      time.Time        `json:"taken"`
 	Store      string           `json:"store"` // directory with the files of the metadata store
 	Devices    []SnapshotDevice `json:"devices"`
-	Partitions int              `json:"partitions"`      // number of partitions of the ring
-	Down       []string         `json:"down,omitempty"`  // devices without a snapshot, and why
-	Stopped    bool             `json:"-"`               // no server runs on the directories
+	Partitions int              `json:"partitions"`     // number of partitions of the ring
+	Down       []string         `json:"down,omitempty"` // devices without a snapshot, and why
+	Stopped    bool             `json:"-"`              // no server runs on the directories
+	Busy       Busy             `json:"-"`
 	Epoch      int64            `json:"epoch,omitempty"` // see backup.Manifest
 }
 
@@ -66,6 +67,7 @@ type Snapshotter struct {
 	Store *index.Store
 	Pool  *blobpool.Pool
 	Dir   func() string // returns the directory for metadata snapshots, on the same file system as the metadata store
+	Busy  Busy
 	// SyncKeys makes node.key have every version of the master key that the metadata store has used so far.
 	SyncKeys func(context.Context) ([][]byte, error)
 	// FoldShards updates store's control shard after the rows of each external shard s were copied to the embedded
@@ -91,6 +93,7 @@ func (t *Snapshotter) Take(ctx context.Context) (s Snapshot, release func(), err
 		t.inUse.Add(-1)
 		return s, nil, err
 	}
+	s.Busy = t.Busy
 	return s, func() { remove(); t.inUse.Add(-1) }, nil
 }
 

@@ -40,6 +40,9 @@ func recent(at *atomic.Int64) bool { return time.Since(time.Unix(0, at.Load())).
 func (l *load) busyHere() bool { return recent(&l.here) }
 func (l *load) busy() bool     { return recent(&l.here) || recent(&l.elsewhere) }
 
+// Busy reports whether clients are using the cluster.
+func (r *Repairer) Busy() bool { return r.load.busy() }
+
 // CountRequest tells the repairer that this node has served a request of a client.
 func (r *Repairer) CountRequest() { r.load.requests.Add(1) }
 

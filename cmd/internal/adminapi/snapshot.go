@@ -5,18 +5,19 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
 // snapshot responds with a snapshot and keeps it until the client closes the connection, which also happens when the
-// client dies.
+// client dies. Meanwhile it sends "true" or "false" lines that say whether the server is busy.
 func (h *handler) snapshot(w http.ResponseWriter, r *http.Request) {
 	// The parameter "place" names the backup destination.
 	s, release, err := h.TakeSnapshot(r.Context(), r.URL.Query().Get("place"))
@@ -46,7 +47,12 @@ func (h *handler) snapshot(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	h.Logger.Info("snapshot is being read")
-	<-r.Context().Done()
+	for r.Context().Err() == nil {
+		if _, err := fmt.Fprintln(w, s.Busy()); err == nil {
+			_ = c.Flush() // a failure ends the request's context
+		}
+		controller.Sleep(r.Context(), time.Second/2)
+	}
 	h.Logger.Info("snapshot is released")
 }
 
@@ -76,9 +82,13 @@ func (c *Client) Snapshot(
 	if err := d.Decode(&s); err != nil {
 		return s, nil, nil, errors.Join(fmt.Errorf("server response: %w", err), resp.Body.Close())
 	}
+	var busy atomic.Bool
+	s.Busy = busy.Load
 	var done sync.WaitGroup
 	done.Go(func() {
-		_, _ = io.Copy(io.Discard, resp.Body) // blocks until the connection ends
+		for now := false; d.Decode(&now) == nil; { // until the connection ends
+			busy.Store(now)
+		}
 		cancel(ErrSnapshotEnded)
 		_ = resp.Body.Close()
 	})

@@ -45,8 +45,12 @@ type destinationFlags struct {
 func (f *destinationFlags) define(c *cobra.Command, rate string) {
 	c.Flags().StringVar(&f.endpoint, "endpoint-url", "",
 		"S3 endpoint `URL` for s3:// destinations; defaults to AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or Amazon S3")
+	usage := "maximum read rate, as a `size` per second; 0 for no limit"
+	if rate == autoRate {
+		usage += "; auto is 32MiB while the server has clients, and otherwise no limit"
+	}
 	if rate != "" {
-		c.Flags().StringVar(&f.rate, "rate", rate, "maximum read rate, as a `size` per second; 0 for no limit")
+		c.Flags().StringVar(&f.rate, "rate", rate, usage)
 	}
 }
 
@@ -118,7 +122,7 @@ func (p *program) readPassphrase(f *destinationFlags) (string, error) {
 
 func (f *destinationFlags) perSecond() (int64, error) {
 	if f.rate == autoRate {
-		return recovery.DefaultRate, nil
+		return recovery.AutoRate, nil
 	}
 	n, err := config.ParseSize(f.rate)
 	if err != nil {
@@ -149,10 +153,7 @@ node.key elsewhere: a restored server cannot start without it.`,
 		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX"),
 	}
 	addDataFlag(c)
-	f.define(c, "")
-	c.Flags().StringVar(&f.rate, "rate", autoRate,
-		"maximum read rate, as a `size` per second; 0 for no limit; auto is 32MiB, "+
-			"and 10% of disk time if the backups share a disk with the data")
+	f.define(c, autoRate)
 	f.definePassphrase(c)
 	c.Flags().StringVar(&keys, "keys", backup.KeysSealed,
 		"how to store the server's `keys`: sealed (encrypted), none or clear")
@@ -172,9 +173,6 @@ node.key elsewhere: a restored server cannot start without it.`,
 		if err != nil {
 			return err
 		}
-		if f.rate == autoRate {
-			t = recovery.Throttled(t, a[0], o.DataDir)
-		}
 		ctx, cancel := interrupted(c.Context())
 		defer cancel()
 		place, err := p.place(a[0], &f)
@@ -187,6 +185,9 @@ node.key elsewhere: a restored server cannot start without it.`,
 		}
 		if recovery.IsBucket(a[0]) {
 			err = p.rejectBackupToSelf(o.DataDir, p.access(&f).EndpointOf())
+		}
+		if f.rate == autoRate {
+			t = recovery.Throttled(t, a[0], o.DataDir, s.Busy)
 		}
 		if s.Stopped {
 			o.References = backups.ReferencesOfStopped
@@ -403,7 +404,7 @@ func (p *program) backupVerify() *cobra.Command {
 		defer cancel()
 		// The ID is optional. Without it, all backups are verified.
 		id := strings.Join(a[1:], "")
-		r, err := repo.Verify(ctx, id, recovery.Pace(rate))
+		r, err := repo.Verify(ctx, id, recovery.Pace(rate, nil))
 		if err != nil {
 			return err
 		}

@@ -64,7 +64,7 @@ stores AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY that way.`,
 		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX"),
 	}
 	addDataFlag(c)
-	f.define(c, "32MiB")
+	f.define(c, autoRate)
 	f.definePassphrase(c)
 	c.Flags().DurationVar(&s.Every, "every", 24*time.Hour, "`time` between two backups")
 	at := c.Flags().String("at", "03:00", "`time` of day, in UTC, to which the schedule is aligned")

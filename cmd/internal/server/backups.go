@@ -15,8 +15,8 @@ func (s *Server) openBackups(context.Context) error {
 		BinaryVersion: buildinfo.Read().Version,
 		Snapshots: &recovery.Snapshotter{
 			Store: s.index, Pool: s.storage.devices.Manager.Pool(), Dir: s.storage.files.Snapshots,
-			FoldShards: object.FoldShards,
-			SyncKeys:   func(ctx context.Context) ([][]byte, error) { return s.node.Keyring().Sync(ctx) },
+			FoldShards: object.FoldShards, Busy: s.storage.repairer.Busy,
+			SyncKeys: func(ctx context.Context) ([][]byte, error) { return s.node.Keyring().Sync(ctx) },
 		},
 		Logger: s.log.With("part", "backup"), Controllers: &s.controllers, Network: s.cfg.Machine.Network,
 	})

@@ -85,8 +85,8 @@ func (r *run) perform(ctx context.Context, st *state) error {
 	if err != nil {
 		return err
 	}
-	if r.schedule.Rate > 0 {
-		t = recovery.Throttled(t, place.Location, r.cfg.DataDir)
+	if r.schedule.Rate != 0 {
+		t = recovery.Throttled(t, place.Location, r.cfg.DataDir, r.cfg.Snapshots.Busy)
 	}
 	if r.repo, err = backup.Unlock(ctx, t, place.Passphrase); err != nil {
 		return err
@@ -134,7 +134,7 @@ func (r *run) backUp(ctx context.Context, place Destination) (*backup.Manifest, 
 func (r *run) maintain(ctx context.Context, made time.Time) error {
 	c := r.schedule
 	if c.Damaged > 0 || time.Since(c.Verified).Abs() >= c.VerifyEvery {
-		report, err := r.repo.Verify(ctx, "", recovery.Pace(c.Rate))
+		report, err := r.repo.Verify(ctx, "", recovery.Pace(c.Rate, r.cfg.Snapshots.Busy))
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/storage/backup"
+	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
 // Policy describes when backups are made, verified and removed.
@@ -18,7 +19,7 @@ type Policy struct {
 	At          time.Duration `json:"at"`   // the time of day in UTC from which the periods are counted
 	Keep        int           `json:"keep"` // number of complete backups
 	VerifyEvery time.Duration `json:"verifyEvery"`
-	Rate        int64         `json:"rate"` // read limit in bytes per second; 0 means no limit
+	Rate        int64         `json:"rate"` // read limit in bytes per second; see recovery.Pace
 }
 
 const (
@@ -34,7 +35,7 @@ func (p Policy) validate() error {
 		return errors.New("the backup and verification intervals must be between a second and a year")
 	case p.Keep < 1 || p.Keep > maxKeep:
 		return fmt.Errorf("1 to %d backups can be kept", maxKeep)
-	case p.At < 0 || p.At >= day || p.Rate < 0:
+	case p.At < 0 || p.At >= day || p.Rate < recovery.AutoRate:
 		return errors.New("the time of day or the rate is out of range")
 	}
 	return nil
