@@ -49,8 +49,8 @@ func (c *client) putEveryKind(prefix string, seed uint64) map[string]string {
 	return objects
 }
 
-// writeUntilStopped writes small objects in the background. The returned function waits until a write fails, and returns
-// when each earlier path was acknowledged.
+// writeUntilStopped writes small objects in the background. The returned function waits until a write fails, and
+// returns when each earlier path was acknowledged.
 func (c *client) writeUntilStopped() func() map[string]time.Time {
 	var writing sync.WaitGroup
 	acknowledged := make(map[string]time.Time)

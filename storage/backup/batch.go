@@ -42,11 +42,13 @@ type batch struct {
 	piece *Hash  // hash of that piece, to which its locations point
 }
 
-// planBatches divides the new blobs of the window among the disks, oldest first. That is the order on every disk, except
-// for blobs that were moved.
+// planBatches divides the new blobs of the window among the disks, oldest first. That is the order on every disk,
+// except for blobs that were moved.
 func (b *bodies) planBatches() (all []*batch) {
 	blobs := slices.DeleteFunc(slices.Clone(b.window), func(l *listed) bool { return l.copies == nil })
-	slices.SortStableFunc(blobs, func(x, y *listed) int { return cmp.Compare(x.copies[0].created, y.copies[0].created) })
+	slices.SortStableFunc(blobs, func(x, y *listed) int {
+		return cmp.Compare(x.copies[0].created, y.copies[0].created)
+	})
 	complete := func(t *batch) {
 		if t != nil {
 			t.disk.assigned += t.size

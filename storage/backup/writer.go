@@ -37,8 +37,8 @@ type Options struct {
 	Pace func(ctx context.Context, n int) error
 }
 
-// uploads is the number of pieces (content-addressed data files) of metadata that are written concurrently. Each needs a buffer of
-// pieceSize.
+// uploads is the number of pieces (content-addressed data files) of metadata that are written concurrently. Each needs
+// a buffer of pieceSize.
 const uploads = 2
 
 // Writer writes one backup. It must not be used by several goroutines at once. The caller must call Close. The backup

@@ -146,8 +146,8 @@ func discard(path string) error {
 
 const divergedInfix = ".diverged-"
 
-// setDivergedAside keeps the closed store and log of a node after replicated.ErrDiverged, and leaves empty damaged ones.
-// So the next start takes everything from the other nodes.
+// setDivergedAside keeps the closed store and log of a node after replicated.ErrDiverged, and leaves empty damaged
+// ones. So the next start takes everything from the other nodes.
 func (s *Store) setDivergedAside(cause error) error {
 	store := append(s.mirror.InUse(), s.dir.Store())[0]
 	err := mirrorfs.Isolate(store)

@@ -47,8 +47,8 @@ func (d *Dir) BeginRebuild() (store, log string, _ error) {
 	return store, log, errors.Join(os.RemoveAll(store), os.RemoveAll(log))
 }
 
-// FinishRebuild puts the closed stores from BeginRebuild in place. It keeps what is left of the old ones (see Kept), and
-// makes the server keep blobs without a record.
+// FinishRebuild puts the closed stores from BeginRebuild in place. It keeps what is left of the old ones (see Kept),
+// and makes the server keep blobs without a record.
 func (d *Dir) FinishRebuild() error {
 	if err := d.update(func(m *Manifest) { m.KeepOrphans, m.Starts = true, 0 }); err != nil {
 		return err

@@ -15,6 +15,6 @@
 //   - A checkpoint begins when the changes since the last one outgrow the store, which bounds the journal's space.
 //   - [Find] returns the newest round whose segments are all readable and authentic.
 //
-// In a cluster, the shards of one snapshot may be some milliseconds apart. The package does not know what rows mean, and
-// does not cover an external index database.
+// In a cluster, the shards of one snapshot may be some milliseconds apart. The package does not know what rows mean,
+// and does not cover an external index database.
 package journal

@@ -84,7 +84,9 @@ func (s *server) start(changeLog bool) {
 	check(s.T, err)
 	s.writer = &Writer{
 		Store: store, Replica: store, Pool: s.pool, Interval: time.Second, SliceBytes: testSlice,
-		Logger: slog.New(slog.DiscardHandler), MasterKeys: func(context.Context) ([][]byte, error) { return s.keys, nil },
+		Logger: slog.New(slog.DiscardHandler), MasterKeys: func(context.Context) ([][]byte, error) {
+			return s.keys, nil
+		},
 	}
 }
 

@@ -145,8 +145,8 @@ func (w *Writer) deleteAll(ctx context.Context) error {
 	return w.deleteBefore(ctx, h.Sequence+1)
 }
 
-// verify restarts the journal if a segment that it builds on is lost. The first call looks for all segments, because the
-// store may be older than the devices. Each later call reads one segment.
+// verify restarts the journal if a segment that it builds on is lost. The first call looks for all segments, because
+// the store may be older than the devices. Each later call reads one segment.
 func (w *Writer) verify(ctx context.Context, h head) error {
 	first := h.Complete.Sequence
 	if h.Gap {

@@ -60,7 +60,8 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 		return nil, err
 	}
 	w, err := repo.Begin(ctx, backup.Options{
-		Created: s.Taken, BinaryVersion: o.BinaryVersion, Server: server, Source: manifest.ID, Pace: Pace(o.Rate, s.Busy),
+		Created: s.Taken, BinaryVersion: o.BinaryVersion, Server: server, Source: manifest.ID,
+		Pace:    Pace(o.Rate, s.Busy),
 		Signers: keys.signers, Trusted: keys.signed, Scheduled: o.Scheduled, Epoch: s.Epoch,
 	})
 	if err != nil {

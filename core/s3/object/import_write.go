@@ -128,7 +128,8 @@ func (w *importWriter) writeWhole(ctx context.Context, rec *record, in *ImportIn
 	}
 	pl := blobPlacer{bucket: w.b.ID, key: w.key, id: rec.ID}
 	if src.size > int64(src.inline) {
-		pl.owner = (&rows.BackRef{Bucket: w.b.ID, Key: w.key, WriteID: rec.ID, Content: w.env.content(in.Size)}).Encode()
+		pl.owner = (&rows.BackRef{Bucket: w.b.ID, Key: w.key, WriteID: rec.ID,
+			Content: w.env.content(in.Size)}).Encode()
 		w.bodies.leases.AcquireWrite(rec.ID)
 		w.started = append(w.started, rec.ID)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
 )
 
-// The change log lists the keys of each commit, and is written in the commit's own Pebble batch. So unlike a watcher, an
-// incremental copy resumes after a crash, or on another replica.
+// The change log lists the keys of each commit, and is written in the commit's own Pebble batch. So unlike a watcher,
+// an incremental copy resumes after a crash, or on another replica.
 const (
 	maxLoggedCommits = 1 << 20 // for each shard; a copy that falls further behind must start again
 	minTrimmed       = 1024    // commits; every trim leaves a range tombstone, which slows reads

@@ -13,8 +13,8 @@ import (
 // lostCommits is more than the commits that a copy may lack.
 const lostCommits = 1 << 30
 
-// Load creates a store from the rows that fill writes, which come from snapshots of another store. The directory must be
-// empty. Later commits skip many indexes, so that they reuse no revision of the other store.
+// Load creates a store from the rows that fill writes, which come from snapshots of another store. The directory must
+// be empty. Later commits skip many indexes, so that they reuse no revision of the other store.
 func Load(ctx context.Context, cfg Config, fill func(RowWriter) error) (err error) {
 	store, err := Open(cfg)
 	if err != nil {

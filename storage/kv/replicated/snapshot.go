@@ -33,7 +33,9 @@ func Bootstrap(ctx context.Context, state, log *local.Store, id string) error {
 // BootstrapRebuilt is Bootstrap for a node of a cluster that has lost all its replicas. Every node must get the same
 // state, time and voters. Terms and positions are derived from the time, so they exceed those of any replica that
 // returns from before the loss, and that replica is overwritten.
-func BootstrapRebuilt(ctx context.Context, state, log *local.Store, at time.Time, voters func(kv.Shard) []string) error {
+func BootstrapRebuilt(
+	ctx context.Context, state, log *local.Store, at time.Time, voters func(kv.Shard) []string,
+) error {
 	return bootstrap(ctx, state, log, uint64(at.Unix()), uint64(at.UnixMicro()), voters)
 }
 
