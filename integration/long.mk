@@ -95,6 +95,9 @@ long/compute-only: setup/long ## the multi-host tests with compute-only hosts
 	$(GO) test -tags system,long -timeout 2h -v -skip 'TestPlace|TestComputeOnly' ./integration/hosts -hosts.stores 3 -hosts.disks -hosts.outages 2 -hosts.deaths 6
 	$(GO) test -tags system,long -timeout 1h -v -run TestVPCSpansHosts ./integration/hosts -hosts.stores 1 -hosts.relay-above 1
 
+long/journal: ## 200 histories of the metadata journal, with a rebuild after every round; needs only Go
+	$(GO) test -count=1 -timeout 1h -v ./storage/journal -histories 200
+
 long/mirror-faults: ## 1,500 faults of a mirrored volume's hosts and disks in virtual time, then planted bugs; needs only Go
 	$(GO) test -tags system,long -count=1 -cpu 1 -timeout 1h -v ./storage/volumemirror -mirror.rounds 50
 	sh storage/volumemirror/mutants.sh

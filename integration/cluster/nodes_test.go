@@ -169,7 +169,7 @@ func TestNodeWithOutdatedDirectoryElectsNobody(t *testing.T) {
 
 func TestAnyNodeServesCurrentState(t *testing.T) {
 	t.Parallel()
-	a, b, c := three(t, "--delete-grace", "1s")
+	a, b, c := three(t, "--delete-grace", "1s", harness.NoJournal)
 	a.fill(0, 7)
 	t.Run("keys and policies take effect at once", func(t *testing.T) {
 		for i := range 5 {

@@ -136,7 +136,7 @@ func TestStatusKeepsItsPromises(t *testing.T) {
 }
 
 func TestAbsentNodeReturnsByItselfAndLearnsTheDeletes(t *testing.T) {
-	a, b, c := three(t, "--device-timeout", "3s", "--delete-grace", "2s")
+	a, b, c := three(t, "--device-timeout", "3s", "--delete-grace", "2s", harness.NoJournal)
 	a.fill(0, 35)
 	each := func(blobs int64) func(harness.Cluster) bool {
 		return func(s harness.Cluster) bool {

@@ -64,7 +64,7 @@ func blobObjects(l *library) int {
 // TestDamageOfTheOnlyDeviceIsNeverServed damages data that has no other replica. Reads are correct or refused, and the
 // damage is counted.
 func TestDamageOfTheOnlyDeviceIsNeverServed(t *testing.T) {
-	s := harness.Start(t, harness.Options{Standalone: true})
+	s := harness.Start(t, harness.Options{Standalone: true, Args: []string{harness.NoJournal}})
 	makeBucket(t, s)
 	l := fill(t, s, 70)
 	c := &wire.Client{Target: l.target}

@@ -215,7 +215,7 @@ func collected(t *testing.T, s *harness.Server, want int64) {
 // TestReadersOutliveTheirObject deletes an object, collects its blobs and compacts its segment, each while a slow
 // client is reading the object.
 func TestReadersOutliveTheirObject(t *testing.T) {
-	s := harness.Start(t, harness.Options{Args: []string{"--delete-grace", "1ms"}})
+	s := harness.Start(t, harness.Options{Args: []string{"--delete-grace", "1ms", harness.NoJournal}})
 	makeBucket(t, s)
 	target := s.Target()
 	body := harness.Bytes(1, 24<<20)
@@ -269,7 +269,7 @@ func TestReadersOutliveTheirObject(t *testing.T) {
 // connection, goroutine or reference to the object.
 func TestAbandonedResponsesLeakNothing(t *testing.T) {
 	eachScheme(t, func(t *testing.T, o harness.Options) {
-		o.Args = []string{"--delete-grace", "1ms"}
+		o.Args = []string{"--delete-grace", "1ms", harness.NoJournal}
 		s := harness.Start(t, o)
 		makeBucket(t, s)
 		target := s.Target()

@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 
+	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
@@ -39,7 +40,7 @@ func processesOf(account string) (all []string) {
 // An account with a guest, a load balancer, a NAT gateway and stored bytes is closed, reopened and deleted. The server
 // is killed after each of these commands.
 func TestAccountWithAGuestIsClosedReopenedAndDeleted(t *testing.T) {
-	c, ctx := guests(t, "--delete-grace", "1s"), t.Context()
+	c, ctx := guests(t, "--delete-grace", "1s", harness.NoJournal), t.Context()
 	testutil.MustGet(c.ModifyImageAttribute(ctx, &ec2.ModifyImageAttributeInput{
 		ImageId: &c.image, LaunchPermission: &types.LaunchPermissionModifications{
 			Add: []types.LaunchPermission{{Group: types.PermissionGroupAll}},

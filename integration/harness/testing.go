@@ -72,3 +72,6 @@ func ForClients(t testing.TB, tls bool) *Server {
 	}
 	return s
 }
+
+// NoJournal is the flag for a server whose blobs a test counts or damages. They are then all object data.
+const NoJournal = "--journal-interval=0"

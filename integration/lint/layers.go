@@ -150,9 +150,11 @@ var layers = map[string][]string{
 	"storage/datadir": {"storage/blob", "storage/blobpool", "storage/blobref", "storage/cluster",
 		"storage/kv", "storage/kv/local", "storage/kv/replicated", "storage/pebbledb/mirrorfs", "storage/repair",
 		"storage/ring"},
+	"storage/journal": {"storage/blob", "storage/blobpool", "storage/blobref", "storage/keys", "storage/kv/...",
+		"storage/peer", "storage/repair"},
 	"storage/recovery": {"storage/backup", "storage/blob", "storage/blobpool/...", "storage/blobref",
 		"storage/cluster", "storage/datadir", "storage/kv/...", "storage/pebbledb", "storage/peer", "storage/repair",
-		"storage/index", "storage/ring"},
+		"storage/index", "storage/journal", "storage/ring"},
 
 	"netfw":            {"netfw/..."},
 	"netfw/nft":        {"netfw/constraint"},

@@ -99,6 +99,7 @@ func Suites() []Suite {
 		{"long/faults", 7, 1.2, 4, Random, ""},
 		{"long/model", 5, 1, 3, Random, ""},
 		{"long/model-mutants", 8, 1.5, 4, 0, ""},
+		{"long/journal", 5, 1, 2, Random, ""},
 		{"long/mirror-faults", 6, 1, 2, Random, ""},
 		{"long/damage", 2, 1, 2, Random, ""},
 		{"long/store-faults", 3, 1, 2, Random, ""},
