@@ -144,7 +144,7 @@ func TestOperatorChoosesACopyOnlyAfterAFault(t *testing.T) {
 	refused("discarding a healthy mirror", false, true)
 
 	v.Diverged = true
-	testutil.Must(t, hosting.MarkMirrorInSync(ctx, v))
+	testutil.Must(t, hosting.MirrorCompared(ctx, v, true))
 	refused("replacing the disk of an active instance", true, true)
 	testutil.Must(t, hosting.ResolveMirror(ctx, account, v.ID, false, false))
 	kept := testutil.MustGet(c.Volume(ctx, account, v.ID))(t)

@@ -120,8 +120,9 @@ type emptyHost struct {
 	reported bool
 }
 
-func (*emptyHost) needsCheck(*records.Volume) bool { return true }
-func (*emptyHost) check(*records.Volume) error     { return errLost }
+func (h *emptyHost) backend(*records.Volume) Backend { return h }
+func (*emptyHost) needsCheck(*records.Volume) bool   { return true }
+func (*emptyHost) check(*records.Volume) error       { return errLost }
 
 func (*emptyHost) VolumesOn(context.Context, string) (map[string]*records.Volume, error) {
 	return map[string]*records.Volume{"vol": {ID: "vol", Instance: "i", HasFiles: true}}, nil

@@ -22,6 +22,8 @@ func (h unmergeable) open(ctx context.Context, _, id string) (*stack, error) {
 	return &stack{Volume: v}, err
 }
 
+func (h unmergeable) backend(*records.Volume) Backend { return h }
+
 func (unmergeable) mergeStep(context.Context, *stack) (bool, error) { return false, errNotMerged }
 
 func (h unmergeable) storeSnapshot(_ context.Context, s *stack, f records.Freeze) error {
