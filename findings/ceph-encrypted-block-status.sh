@@ -10,6 +10,12 @@ dir=$(mktemp -d)
 cluster="sh $(realpath "$(dirname "$0")")/../cmd/aureole/ceph.sh $dir/ceph"
 trap '$cluster down; rm -rf "$dir"' EXIT
 cd "$dir"
+# The clients are pinned. The cluster's daemons are those of "make setup WHAT=ceph".
+apt-get download -qq 'qemu-utils=1:7.2+*' 'qemu-block-extra=1:7.2+*' 'librbd1=16.2.15+*' 'librados2=16.2.15+*' \
+	'ceph-common=16.2.15+*' 2>log || { cat log; exit 1; }
+for package in *.deb; do dpkg -x "$package" .; done
+export PATH="$dir/usr/bin:$PATH" LD_LIBRARY_PATH="$dir/usr/lib/x86_64-linux-gnu"
+export QEMU_MODULE_DIR="$LD_LIBRARY_PATH/qemu"
 $cluster up 127.0.0.1:26789 1 >/dev/null
 export CEPH_CONF="$dir/ceph/ceph.conf"
 

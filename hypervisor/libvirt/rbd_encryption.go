@@ -10,7 +10,7 @@ import (
 )
 
 // libvirt 9 cannot add an image with librbd's encryption to a running VM: it opens the image before it passes the key
-// (findings/libvirt-hotplug-librbd-encryption.sh). So the image is added with QEMU's LUKS driver, which has the same
+// (seen with libvirt 9.0 and QEMU 7.2). So the image is added with QEMU's LUKS driver, which has the same
 // format, but reads noise from blocks that were never written. Before the guest can see such a block, useLibrbd
 // replaces the block nodes under the names that libvirt knows.
 
