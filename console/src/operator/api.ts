@@ -180,6 +180,15 @@ export interface Ring {
   devices: Device[] | null;
 }
 
+export interface CephPool {
+  name: string;
+  pool: string;
+  monitors: string[];
+  prefix: string;
+  state: string;
+  detail?: string;
+}
+
 export interface UnprotectedVolume {
   id: string;
   account: string;
@@ -201,6 +210,7 @@ export const accounts = command<Account[]>(['admin', 'account', 'list'], 'GET', 
 export const status = command<Status>(['status'], 'GET', '/status');
 export const coldStores = command<{ stores: ColdStore[] }>(['admin', 'cold', 'status'], 'GET', '/cold');
 export const cluster = command<Cluster>(['cluster', 'status'], 'GET', '/cluster');
+export const cephPools = command<CephPool[]>(['admin', 'ceph', 'list'], 'GET', '/ceph');
 export const unprotectedVolumes = command<{ volumes: UnprotectedVolume[] }>(
   ['admin', 'volume', 'unprotected'],
   'GET',

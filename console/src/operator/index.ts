@@ -30,6 +30,12 @@ export const operator: Section = {
       page: lazy(() => import('./hosts'), 'Hosts'),
     },
     {
+      path: '/operator/ceph',
+      label: 'Ceph pools',
+      needs: 'aureole:ListCephPools',
+      page: lazy(() => import('./volumes'), 'CephPools'),
+    },
+    {
       path: '/operator/volumes',
       label: 'Unprotected volumes',
       needs: 'aureole:ListUnprotectedVolumes',

@@ -1,6 +1,6 @@
 import { Page } from '../parts/page';
 import { ResourceTable } from '../parts/table';
-import { live, unprotectedVolumes } from './api';
+import { cephPools, live, unprotectedVolumes } from './api';
 
 export function UnprotectedVolumes() {
   return (
@@ -17,6 +17,27 @@ export function UnprotectedVolumes() {
           Instance: (volume) => volume.instance,
           Host: (volume) => volume.host,
           Redundancy: (volume) => volume.redundancy,
+        }}
+      />
+    </Page>
+  );
+}
+
+export function CephPools() {
+  return (
+    <Page title="Ceph pools" description="External Ceph pools that store EBS volumes.">
+      <ResourceTable
+        title="Registered pools"
+        rows={cephPools}
+        refresh={live}
+        id={(pool) => pool.name}
+        empty="No pool is registered. Run aureole admin ceph add on a storage node."
+        columns={{
+          Name: (pool) => pool.name,
+          State: (pool) => (pool.detail ? `${pool.state}: ${pool.detail}` : pool.state),
+          Pool: (pool) => pool.pool,
+          Monitors: (pool) => pool.monitors.join(', '),
+          'Image prefix': (pool) => pool.prefix,
         }}
       />
     </Page>
