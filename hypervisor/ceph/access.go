@@ -16,6 +16,8 @@ import (
 
 var (
 	validName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$`)
+	// With a separate data pool, the prefix has the number of the image's pool.
+	dataPrefix = regexp.MustCompile(`^rbd_data(\.[0-9]{1,10})?$`)
 	// A client has the port 0 and a nonce. On the blocklist, the nonce 0 would stand for all daemons and clients of a
 	// machine.
 	clientAddress = regexp.MustCompile(`^([0-9.]+|\[[0-9a-f:.]+\]):0/[1-9][0-9]*$`)
@@ -78,7 +80,8 @@ func (c *Client) Capabilities(ctx context.Context, image string, info Image) (st
 // Is reports whether the image has an ID, and its data objects are its own. A user of the image could make the header
 // name the objects of another image, which Remove would then delete.
 func (i *Image) Is(id string) bool {
-	return id != "" && i.ID == id && strings.HasSuffix(i.DataPrefix, "."+id)
+	start, ok := strings.CutSuffix(i.DataPrefix, "."+id)
+	return id != "" && i.ID == id && ok && dataPrefix.MatchString(start)
 }
 
 // AddUser creates or replaces a user. Of the monitors the user gets only the cluster maps. The usual "profile rbd"

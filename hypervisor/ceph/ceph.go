@@ -43,8 +43,18 @@ type Client struct {
 	Pool     string
 	User     string // without "client."
 	Key      hypervisor.Key
-	// AsNobody runs the commands without privileges. Other processes of the user nobody can then read the key.
+	// AsNobody runs the commands as the user nobody, whose other processes can read the key.
 	AsNobody bool
+}
+
+// uid returns the user for commands. They never run as root, because they parse image headers that a guest's emulator
+// can write.
+func (c *Client) uid() uint32 {
+	const unallocated = 65533 // neither Debian nor systemd gives it to an account
+	if c.AsNobody {
+		return confine.Nobody
+	}
+	return unallocated
 }
 
 // command is one run of a program.
@@ -63,7 +73,7 @@ func (c *Client) run(ctx context.Context, r command) error {
 		"CEPH_ARGS=-c /dev/null --keyring=/dev/null --auth_client_required=cephx %s -m %s --id %s --key=%s",
 		timeouts, strings.Join(c.Monitors, ","), c.User, string(c.Key))}
 	stderr := &tail{limit: 4096}
-	cmd.Dir, cmd.SysProcAttr, cmd.WaitDelay = "/", confine.Unconfined(c.AsNobody), 5*time.Second
+	cmd.Dir, cmd.SysProcAttr, cmd.WaitDelay = "/", confine.Unconfined(c.uid()), 5*time.Second
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = r.stdin, r.stdout, stderr
 	runtime.LockOSThread() // the kernel kills the command when the thread that started it ends
 	defer runtime.UnlockOSThread()

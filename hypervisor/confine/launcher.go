@@ -92,14 +92,14 @@ func dropPrivileges(groups []int) error {
 		}
 		err := syscall.Setgroups(groups)
 		if err == nil {
-			err = syscall.Setresgid(nobody, nobody, nobody)
+			err = syscall.Setresgid(Nobody, Nobody, Nobody)
 		}
 		if err == nil {
-			err = syscall.Setresuid(nobody, nobody, nobody)
+			err = syscall.Setresuid(Nobody, Nobody, Nobody)
 		}
 		if err != nil {
 			return fmt.Errorf("become the user nobody (%d): %w; give the server CAP_SETUID and CAP_SETGID, or run it "+
-				"as a user other than root", nobody, err)
+				"as a user other than root", Nobody, err)
 		}
 	}
 	var none [2]unix.CapUserData
@@ -110,11 +110,11 @@ func dropPrivileges(groups []int) error {
 }
 
 // Unconfined returns the attributes for a program that cannot be confined, because it needs the network. The child
-// process is killed when the thread that started it ends. With asNobody, a child of root runs as the user nobody.
-func Unconfined(asNobody bool) *syscall.SysProcAttr {
+// process is killed when the thread that started it ends. A child of root runs with uid as its user and group ID.
+func Unconfined(uid uint32) *syscall.SysProcAttr {
 	a := &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if asNobody && os.Geteuid() == 0 {
-		a.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
+	if os.Geteuid() == 0 {
+		a.Credential = &syscall.Credential{Uid: uid, Gid: uid}
 	}
 	return a
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/acl"
 )
 
-// nobody is the user and the group of the programs that root starts.
-const nobody = 65534
+// Nobody is the user and the group of the programs that root starts.
+const Nobody = 65534
 
 // loan is a temporary grant of access to an open file, so that a confined child can reopen it.
 //
@@ -54,7 +54,7 @@ func (l *loan) begin() error {
 	if err := unix.Flock(fd, unix.LOCK_SH); err != nil {
 		return os.NewSyscallError("flock", err)
 	}
-	if _, err := acl.Grant(procPath(fd), nobody, acl.Read|acl.Write); !errors.Is(err, errors.ErrUnsupported) {
+	if _, err := acl.Grant(procPath(fd), Nobody, acl.Read|acl.Write); !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
 	l.groups = []int{int(info.Sys().(*syscall.Stat_t).Gid)}
@@ -69,7 +69,7 @@ func (l *loan) end() error {
 	}
 	// Without groups, access was granted by an ACL entry rather than by the file's mode.
 	if l.groups == nil {
-		return acl.Revoke(procPath(fd), nobody)
+		return acl.Revoke(procPath(fd), Nobody)
 	}
 	info, err := l.file.Stat()
 	if err != nil {

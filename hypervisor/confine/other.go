@@ -11,4 +11,4 @@ func Main() {}
 func ToTCP(descriptors, memory uint64) error { return ErrUnavailable }
 
 // Unconfined returns the default attributes.
-func Unconfined(asNobody bool) *syscall.SysProcAttr { return nil }
+func Unconfined(uid uint32) *syscall.SysProcAttr { return nil }

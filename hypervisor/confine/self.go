@@ -54,14 +54,14 @@ func becomeUserOfNamespace() error {
 	if os.Getuid() == 0 || os.Geteuid() == 0 {
 		var ns unix.Stat_t
 		if err := errors.Join(unix.Stat("/proc/self/ns/net", &ns), syscall.Setgroups(nil),
-			syscall.Setresgid(nobody, nobody, nobody)); err != nil {
+			syscall.Setresgid(Nobody, Nobody, Nobody)); err != nil {
 			return fmt.Errorf("leave the groups of root: %w", err)
 		}
 		id := firstUser + int(ns.Ino&0xffffff)
 		err := syscall.Setresuid(id, id, id)
 		// EINVAL means that the user namespace does not map this ID.
 		if errors.Is(err, unix.EINVAL) {
-			err = syscall.Setresuid(nobody, nobody, nobody)
+			err = syscall.Setresuid(Nobody, Nobody, Nobody)
 		}
 		if err != nil {
 			return fmt.Errorf("change the user: %w", err)

@@ -35,7 +35,7 @@ func serveRBD(ctx context.Context, d *hypervisor.Disk, listener *net.UnixListene
 	// The protocol of socket activation wants the tool's own process ID.
 	cmd := exec.CommandContext(ctx, "sh", "-c", `LISTEN_PID=$$ exec qemu-nbd "$@"`, "sh", "--cache=none")
 	cmd.Env = []string{"LISTEN_FDS=1", "LC_ALL=C", "PATH=/usr/local/bin:/usr/bin:/bin"}
-	cmd.Dir, cmd.ExtraFiles, cmd.SysProcAttr = "/", []*os.File{socket}, confine.Unconfined(true)
+	cmd.Dir, cmd.ExtraFiles, cmd.SysProcAttr = "/", []*os.File{socket}, confine.Unconfined(confine.Nobody)
 	for id, key := range map[string]hypervisor.Key{"cephx,format=base64": d.RBD.Key, "key": d.Key} {
 		if key == "" {
 			continue

@@ -97,15 +97,13 @@ func (t *task) fence(ctx context.Context) error {
 	if err := t.removeRetired(ctx); err != nil {
 		return err
 	}
-	clients, locks, err := t.connected(ctx)
-	if err != nil {
-		return err
-	}
+	// A user of the image can make this fail, but must not thereby keep the registered clients off the blocklist.
+	clients, locks, unlisted := t.connected(ctx)
 	t.ToBlocklist = union(t.ToBlocklist, clients)
 	if err := t.save(ctx); err != nil {
 		return err
 	}
-	if err := t.pool.client.Blocklist(ctx, t.ToBlocklist); err != nil {
+	if err := errors.Join(unlisted, t.pool.client.Blocklist(ctx, t.ToBlocklist)); err != nil {
 		return err
 	}
 	for _, l := range locks {

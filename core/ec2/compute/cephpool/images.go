@@ -258,6 +258,13 @@ func (t *task) remove(ctx context.Context) error {
 	if err := t.fence(ctx); err != nil {
 		return err
 	}
+	// A removal can take hours, and must not delay the revocation of other images' keys.
+	if _, err := controller.AcquireSlow(ctx); err != nil {
+		return err
+	}
+	if err := t.pool.witness.Check(ctx, t.service.cfg.Store); err != nil {
+		return err
+	}
 	if err := t.service.removeOwned(ctx, t.pool, &t.owned); err != nil {
 		return err
 	}

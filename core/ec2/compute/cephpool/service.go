@@ -3,7 +3,8 @@
 //
 // # Guarantees
 //
-//   - A host gets a key only for an image of a volume that the host has or is getting. The key opens no other image.
+//   - A host gets a key only for an image of a volume that the host has or is getting. The key names no other image,
+//     but is no boundary against an attacker who has it; see docs/reference/ceph.md.
 //   - After a takeover no key is issued until the earlier clients of the image are blocklisted; see fence.go.
 //   - An image has a random name, which is committed before the image is created. Only such images are removed.
 //   - An unconfirmed copy of the region (see package incarnation) changes nothing in Ceph, and issues no key.
