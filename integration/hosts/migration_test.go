@@ -207,13 +207,11 @@ func TestMigrationKeepsGuestRunning(t *testing.T) {
 	plain.awaitMirrors(t, 1)
 	mirrored.awaitMirrors(t, 2)
 
-	// A volume gets a mirror later, while it is detached.
+	// A volume gets a mirror later, while it is attached.
 	tag := &ec2.CreateTagsInput{Resources: []string{loose.id}, Tags: mirrorTag("true")[0].Tags}
-	_, err = r.ec2.CreateTags(ctx, tag)
-	wantRefusal(t, err, "must be detached")
-	loose.detach(t)
 	testutil.MustGet(r.ec2.CreateTags(ctx, tag))(t)
 	loose.awaitMirrors(t, 2)
+	loose.verify(t, g)
 }
 
 // target returns the host that a guest moves to, or has moved to.
