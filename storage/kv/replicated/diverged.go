@@ -1,11 +1,15 @@
 package replicated
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
@@ -38,16 +42,56 @@ func (g *group) lastCommitted() entryID {
 func (g *group) checkHistory(leaderTerm uint64, e entryID) error {
 	// A deposed leader may well lack committed entries. So read the entry before the term.
 	if c := g.lastCommitted(); e.index > 0 && c.index > 0 && e.contradicts(c) && leaderTerm >= g.raft.CurrentTerm() {
-		g.st.fail(damageError{fmt.Errorf("%w (shard %d, up to entry %d)", ErrDiverged, g.shard, c.index)})
+		g.failDiverged(c.index)
 	}
 	return g.st.Err()
+}
+
+func (g *group) failDiverged(index uint64) {
+	g.st.fail(damageError{fmt.Errorf("%w (shard %d, up to entry %d)", ErrDiverged, g.shard, index)})
+}
+
+// checksum returns the checksum of a committed entry, or nothing if the log no longer has it.
+func (g *group) checksum(ctx context.Context, index uint64) ([]byte, error) {
+	if index > g.lastCommitted().index {
+		return nil, errors.New("this node has not applied the entry")
+	}
+	e, err := g.log.read(ctx, index)
+	if err != nil || e.Type != raft.LogCommand { // it may be the placeholder of a snapshot
+		return nil, ctx.Err()
+	}
+	return peer.Message{}.Uint(e.Term, uint64(crc32.ChecksumIEEE(e.Data))), nil
+}
+
+// verifyHistory compares the last entry from before this node's start with those of the voters. A rolled-back node also
+// forgets its votes, so the two histories may have the same terms, which checkHistory cannot tell apart.
+func (g *group) verifyHistory() {
+	ctx, cancel := context.WithTimeout(g.st.lifetime, 2*g.st.cfg.Election)
+	defer cancel()
+	own, err := g.checksum(ctx, g.unverified)
+	voters, differing, unknown := g.voters(), 0, 0
+	for _, id := range voters {
+		if id == g.st.id || len(own) == 0 {
+			continue
+		}
+		if d := g.call(ctx, id, g.request(opChecksum).Uint(g.unverified)); d.Err != nil {
+			unknown++
+		} else if len(d.Rest) > 0 && !bytes.Equal(d.Rest, own) {
+			differing++
+		}
+	}
+	if differing > len(voters)/2 {
+		g.failDiverged(g.unverified)
+	} else if err == nil && differing+unknown <= len(voters)/2 {
+		g.unverified = 0
+	}
 }
 
 func (g *group) loadCommitted() error {
 	value, err := g.log.Get([]byte(keyCommitted))
 	d := peer.Decoder{Rest: value}
 	g.lastApplied = entryID{d.Uint(), d.Uint()}
-	g.savedCommitted = g.lastApplied
+	g.savedCommitted, g.unverified = g.lastApplied, g.lastApplied.index
 	return err
 }
 

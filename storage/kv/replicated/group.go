@@ -49,6 +49,7 @@ type group struct {
 	requiredPosition atomic.Uint64             // while outdated: the position that another node saw this node apply
 	resumes          atomic.Pointer[time.Time] // see Pause
 	savedCommitted   entryID                   // see saveCommitted
+	unverified       uint64                    // index of the entry that verifyHistory has yet to compare
 
 	mu        sync.Mutex
 	proposals map[proposalID]*proposal

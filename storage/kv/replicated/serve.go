@@ -53,6 +53,8 @@ func (st *Store) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		return json.Marshal(st.report())
 	case opFetch:
 		return serveFetch(c, st.cfg.State, g.shard, d)
+	case opChecksum:
+		return g.checksum(ctx, d.Uint())
 	case opPause:
 		g.pause(time.Duration(d.Uint()))
 		return nil, d.Err

@@ -31,6 +31,7 @@ const (
 	opHeartbeats = 12
 	opSurvey     = 13
 	opFetch      = 14
+	opChecksum   = 15
 )
 
 // messageLen is the size at which no further entry or row is added to a message.

@@ -192,6 +192,9 @@ func (st *Store) witness() {
 			}
 		}
 		for _, g := range st.groups {
+			if g.unverified != 0 {
+				all.Go(g.verifyHistory)
+			}
 			if g.outdated.Load() {
 				// a vote depends on the log, and the state may be ahead of the log
 				all.Go(func() {
