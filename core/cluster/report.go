@@ -38,7 +38,7 @@ func (s *Service) report() report {
 		Version: s.cfg.Version, Started: s.started.UnixNano(), RepairErrors: c.Deferred.Load() + c.Errors.Load(),
 	}
 	r.Full, r.DamagedFiles, r.MayBootstrap = s.store.Full(), len(s.store.Damaged()), s.node.mayBootstrap()
-	r.DifferingShards, r.LostBodies, r.Unrepairable = s.differingShards.Load(), s.lostBodies.Load(), c.Lost.Load()
+	r.DifferingShards, r.LostBodies, r.Unrepairable = s.differingShards.Load(), c.LostObjects.Load(), c.Lost.Load()
 	r.Clock.Wall = time.Now().UTC()
 	if s.store.Clock() != nil {
 		r.Clock = s.store.Clock().Status()
@@ -46,7 +46,7 @@ func (s *Service) report() report {
 	if err := incarnation.Paused(s.store); err != nil {
 		r.Unconfirmed = err.Error()
 	}
-	r.HeldOrphans = c.OrphansHeld.Load()
+	r.HeldOrphans, r.UncheckedObjects = c.OrphansHeld.Load(), c.UncheckedObjects.Load()
 	r.Copies = health.Copies(s.node.store.Copies())
 	r.Symptoms = s.cfg.Monitor.symptoms()
 	if s.cfg.Index != nil {
@@ -132,6 +132,7 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo, orde
 				if m.Restricted { // a restricted node is not trusted to report on data safety
 					r.counts, r.Repair, r.Copies, r.Unreachable = counts{}, repair.Status{}, health.Copies{}, nil
 					r.Unrepairable, r.LostBodies, r.DifferingShards, r.Index = 0, 0, 0, index.Status{}
+					r.UncheckedObjects = 0
 				}
 				mu.Lock()
 				all[m.ID] = r

@@ -72,7 +72,6 @@ type Service struct {
 	counted         atomic.Pointer[counts]
 	round           atomic.Int64          // round number of the last repairOrder
 	differingShards atomic.Int64          // shards whose replicas differed at the last comparison
-	lostBodies      atomic.Int64          // objects whose data was missing at the last scrub
 	auditDelivery   atomic.Pointer[error] // result of the last audit log delivery
 
 	stop    context.CancelFunc

@@ -128,8 +128,5 @@ func (s *Service) CompareReplicas(ctx context.Context) (differing int64, err err
 	return differing, nil
 }
 
-// SetLostBodies records how many objects without object data a scrub has found, for the status.
-func (s *Service) SetLostBodies(n int64) { s.lostBodies.Store(n) }
-
 // DifferingShards returns the result of the last call of CompareReplicas.
 func (s *Service) DifferingShards() int64 { return s.differingShards.Load() }

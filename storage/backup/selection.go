@@ -25,7 +25,8 @@ type Selection struct {
 	offsets  map[blobref.ID]int64 // in spool
 }
 
-// NewSelection returns an empty selection, which overwrites the file spool.
+// NewSelection returns an empty selection, which overwrites the file spool. If spool is nil, the selection needs no
+// disk space, but may read a piece several times.
 func (r *Repository) NewSelection(m *Manifest, spool *os.File) *Selection {
 	return &Selection{manifest: m, spool: spool, cache: pieceCache{repo: r, pieces: make(map[Hash]*cachedPiece)}}
 }
@@ -57,7 +58,7 @@ func (s *Selection) Select(ctx context.Context, refs []blobref.Ref) error {
 	var end int64
 	for _, e := range small {
 		// Open reads the remaining blobs from their pieces.
-		if end+e.Ref.Size > MaxSpool {
+		if s.spool == nil || end+e.Ref.Size > MaxSpool {
 			break
 		}
 		body, err := s.Open(ctx, e.Ref)

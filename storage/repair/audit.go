@@ -102,10 +102,12 @@ func (r *Repairer) auditInterval() time.Duration {
 
 // auditDevice continues scrubbing a device, and reports whether it has finished.
 func (r *Repairer) auditDevice(ctx context.Context, dev blobpool.Local, p *blob.Progress, res *AuditResult) bool {
-	before := p.Walk.Damaged
 	err := r.walk(ctx, dev, blob.Scrub, p, func(in blob.Info) (int64, error) {
+		before := res.Unrepairable
 		err := r.auditBlob(ctx, dev, in, res)
-		p.Walk.Damaged = before + res.Unrepairable
+		if res.Unrepairable > before && !r.recordCorrupt(ctx, in.Ref) {
+			p.Walk.Damaged++
+		}
 		r.counters.AuditPosition.Add(in.Length)
 		return in.Length, err
 	})

@@ -1,10 +1,13 @@
 package repair
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
 // Config configures the background work. Rates are in bytes per second, and 0 means no limit. Intervals are the time
@@ -20,6 +23,10 @@ type Config struct {
 
 	CollectInterval time.Duration
 	CollectBatch    int // collector entries per request to the Source
+
+	// RecordCorrupt is called for a blob that the devices cannot repair. It returns true if it has stored that fact,
+	// and from now on tracks the loss instead of Counters.Lost. RecordCorrupt may be nil.
+	RecordCorrupt func(context.Context, blobref.Ref) bool
 
 	OrphanInterval time.Duration
 	OrphanGrace    time.Duration // minimum age of orphans; the commit of a younger blob may still follow

@@ -30,6 +30,8 @@ type Counters struct {
 	CollectPostponed atomic.Int64 // entries whose blobs are pinned or on a device that is down
 	OrphansChecked   atomic.Int64
 	OrphansRemoved   atomic.Int64
+	LostObjects      atomic.Int64 // objects with lost data in the whole region; set by the owner of the records
+	UncheckedObjects atomic.Int64 // likewise, objects whose remote tier did not respond to the last scrub
 	OrphansHeld      atomic.Int64 // blobs that wait for Repairer.ReleaseOrphans now
 	CompactRuns      atomic.Int64
 	CompactReclaimed atomic.Int64

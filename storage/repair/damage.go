@@ -43,7 +43,7 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 				r.markUnrepairable(key)
 				r.counters.Unrepairable.Add(1)
 				// While a device is down, it may still hold a good replica.
-				if !newPlanner(r.pool).outage {
+				if !newPlanner(r.pool).outage && !r.recordCorrupt(ctx, d.Ref) {
 					r.counters.Lost.CompareAndSwap(0, 1) // the next audit counts exactly
 				}
 				r.log.Error("damaged blob cannot be repaired", "blob", d.Ref.ID, "device", d.Device, "size", d.Ref.Size,
@@ -76,6 +76,10 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 		r.counters.Repaired.Add(1)
 	}
 	return changed || copied > 0, nil
+}
+
+func (r *Repairer) recordCorrupt(ctx context.Context, ref blobref.Ref) bool {
+	return r.cfg.RecordCorrupt != nil && r.cfg.RecordCorrupt(ctx, ref.Blob())
 }
 
 // verify reads a replica completely. bad describes its damage. It is nil if the replica does not exist or its device is

@@ -2,54 +2,61 @@ package adminapi
 
 import (
 	"context"
-	"errors"
+	"net/http"
+	"net/url"
 
-	"github.com/aureole-cloud/aureole/core/s3/object/collector"
-	"github.com/aureole-cloud/aureole/storage/blobpool"
-	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/s3/object/replication"
 )
 
-// maxMissing limits the objects that a scrub response lists, so that it fits the client's size limit even with long
-// keys.
-const maxMissing = 5000
-
-// MissingBody identifies a version, an annotation or an upload whose data cannot be read.
-type MissingBody struct {
-	Bucket     string `json:"bucket"`
-	Key        string `json:"key"`
-	Version    string `json:"versionId,omitempty"`
-	Upload     string `json:"uploadId,omitempty"`
-	Annotation string `json:"annotation,omitempty"`
-	// Unreachable is set if a device that does not respond may have the object data. Otherwise the data is lost.
-	Unreachable bool `json:"unreachable,omitempty"`
+// findMissing checks that the data of every object exists, repairs what it can, and adds its counts to those of a
+// scrub.
+func (h *handler) findMissing(ctx context.Context, counts map[string]int64) ([]object.Loss, error) {
+	r, err := h.Objects.Scrubber.Scrub(ctx)
+	counts["blobsChecked"], counts["bodiesRepaired"] = r.Blobs, r.Repaired
+	counts["bodiesLost"], counts["bodiesUnreachable"] = r.Lost, r.Unreachable
+	return r.Missing, err
 }
 
-// findMissing checks that the data of every object exists, and adds its counts to those of a scrub.
-func (h *handler) findMissing(ctx context.Context, counts map[string]int64) (listed []MissingBody, err error) {
-	probe := func(ctx context.Context, ref blobref.Ref) error {
-		r, err := h.Devices.Manager.Pool().Open(ctx, ref)
-		if err == nil {
-			_ = r.Close() // read-only, so the error does not matter
-		}
-		return err
+// repairPage repairs the keys of a page of a sync in both regions, and adds the counts to the page.
+func (h *handler) repairPage(ctx context.Context, in SyncRequest, page *replication.SyncPage) error {
+	keys := object.KeyRange{Bucket: in.Bucket, From: in.From.Key}
+	if page.Next != nil {
+		keys.To = page.Next.Key
 	}
-	var lost, unreachable int64
-	blobs, err := h.Objects.Collector.FindMissing(ctx, probe, func(r collector.Reference, why error) {
-		m := MissingBody{r.Bucket, r.Key, r.Version, r.Upload, r.Annotation, errors.Is(why, blobpool.ErrUnavailable)}
-		if m.Unreachable {
-			unreachable++
-		} else {
-			lost++
-		}
-		if len(listed) < maxMissing {
-			listed = append(listed, m)
-		}
-		h.Logger.Error("an object's data is missing", "bucket", m.Bucket, "key", m.Key, "version", m.Version,
-			"upload", m.Upload, "annotation", m.Annotation, "err", why)
-	})
-	counts["blobsChecked"], counts["bodiesLost"], counts["bodiesUnreachable"] = blobs, lost, unreachable
+	r, err := h.Objects.Scrubber.RepairReplicated(ctx, keys)
 	if err == nil {
-		h.Cluster.SetLostBodies(lost)
+		page.Repaired, page.Lost = r.Repaired, r.Lost
 	}
-	return listed, err
+	return err
+}
+
+func (h *handler) listLosses(r *http.Request) (any, error) {
+	if err := h.Node.RequireStore("list losses"); err != nil {
+		return nil, err
+	}
+	return h.Objects.Scrubber.Losses(r.Context())
+}
+
+// ListLosses returns the objects whose data is known to be lost.
+func (c *Client) ListLosses(ctx context.Context) (l object.Losses, err error) {
+	return l, c.call(ctx, http.MethodGet, "losses", nil, &l)
+}
+
+// DismissedLosses is the response of DismissLosses.
+type DismissedLosses struct {
+	Dismissed int64 `json:"dismissed"`
+}
+
+func (h *handler) dismissLosses(r *http.Request) (any, error) {
+	if err := h.Node.RequireStore("dismiss losses"); err != nil {
+		return nil, err
+	}
+	n, err := h.Objects.Scrubber.Dismiss(r.Context(), r.PathValue("name"))
+	return DismissedLosses{n}, err
+}
+
+// DismissLosses removes the known losses of a bucket from the status.
+func (c *Client) DismissLosses(ctx context.Context, bucket string) (d DismissedLosses, err error) {
+	return d, c.call(ctx, http.MethodPost, "losses/"+url.PathEscape(bucket)+"/dismiss", nil, &d)
 }

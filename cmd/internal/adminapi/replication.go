@@ -74,6 +74,10 @@ func (h *handler) syncReplicas(r *http.Request) (any, error) {
 	if e, ok := errors.AsType[*errs.E](err); ok && account != "" { // the cause may have the address of a target
 		return nil, &errs.E{Kind: e.Kind, Msg: e.Msg}
 	}
+	// A repair may read backups, so tenants cannot start one.
+	if err == nil && in.Send && in.From.Reverse == "" && account == "" {
+		err = h.repairPage(r.Context(), in, page)
+	}
 	return page, err
 }
 

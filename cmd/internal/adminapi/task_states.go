@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 // maxKeptMissing is how many objects with missing data a scrub's TaskState lists.
@@ -85,7 +86,7 @@ func (t *Tasks) end(s *TaskState, r TaskResult, err error) {
 		return
 	}
 	// Copy the list, so that the full one is not kept in memory.
-	r.Missing = append([]MissingBody(nil), r.Missing[:min(len(r.Missing), maxKeptMissing)]...)
+	r.Missing = append([]object.Loss(nil), r.Missing[:min(len(r.Missing), maxKeptMissing)]...)
 	s.Result = &r
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/resource/incarnation"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 // TaskResult is the result of a task.
@@ -15,8 +16,8 @@ type TaskResult struct {
 	Task    string           `json:"task"`
 	Seconds float64          `json:"seconds"`
 	Counts  map[string]int64 `json:"counts,omitempty"`
-	// Missing lists the first maxMissing objects whose data a scrub did not find. The server's log lists all.
-	Missing []MissingBody `json:"missing,omitempty"`
+	// Missing lists the first objects whose data a scrub did not find. The server's log lists all.
+	Missing []object.Loss `json:"missing,omitempty"`
 }
 
 // runTask responds with the result of a task or, with the parameter wait=false, as soon as the task has begun.
@@ -48,7 +49,7 @@ func (h *handler) runTask(r *http.Request) (any, error) {
 func (h *handler) performTask(ctx context.Context, name string) (TaskResult, error) {
 	start := time.Now()
 	counts, err := h.countTask(ctx, name)
-	var missing []MissingBody
+	var missing []object.Loss
 	if err == nil && name == "scrub" && !h.Node.ComputeOnly() {
 		if missing, err = h.findMissing(ctx, counts); err == nil {
 			err = h.scrubVolumes(ctx, counts)

@@ -31,6 +31,12 @@ func (p *program) admin() *cobra.Command {
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ConfirmClock(ctx) }),
 		p.call("release-orphans", "Allow this node to delete the orphaned object data that status reports", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ReleaseOrphans(ctx) }),
+		p.call("losses", "List the objects whose data is lost, and why their repair has failed", 0, "",
+			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ListLosses(ctx) }),
+		p.call("dismiss-losses", "Stop reporting a bucket's known data losses in the status", 1, "BUCKET",
+			func(ctx context.Context, cl *adminapi.Client, given []string) (any, error) {
+				return cl.DismissLosses(ctx, given[0])
+			}),
 		p.task("scrub", "Verify every replica now, repair corruption, and list objects whose data is lost"),
 		p.task("compact", "Reclaim the disk space of deleted objects now"),
 		p.task("gc", "Run garbage collection for deleted objects and interrupted uploads now"),

@@ -144,6 +144,7 @@ func (r *replicationCommand) sync(ctx context.Context, cl *adminapi.Client, buck
 
 func (r *replicationCommand) syncBucket(ctx context.Context, cl *adminapi.Client, bucket string) error {
 	states, queued, shown := map[replication.State]int64{}, int64(0), 0
+	var repaired, lost int64
 	options := replication.SyncOptions{Send: !r.compare, DeleteMarkers: r.deleteMarkers}
 	for from := new(replication.Position); from != nil; {
 		page, err := cl.SyncReplicas(ctx, r.own,
@@ -161,6 +162,7 @@ func (r *replicationCommand) syncBucket(ctx context.Context, cl *adminapi.Client
 			}
 		}
 		from, queued = page.Next, queued+page.Queued
+		repaired, lost = repaired+page.Repaired, lost+page.Lost
 	}
 	fmt.Fprintf(r.out, "%s: %d equal", bucket, states[replication.Equal])
 	delete(states, replication.Equal)
@@ -168,6 +170,9 @@ func (r *replicationCommand) syncBucket(ctx context.Context, cl *adminapi.Client
 		fmt.Fprintf(r.out, ", %d %s", states[state], state)
 	}
 	fmt.Fprintf(r.out, "; %d queued\n", queued)
+	if repaired > 0 {
+		fmt.Fprintf(r.out, "%s: the lost data of %d versions was repaired\n", bucket, repaired)
+	}
 	// Sending does not resolve these states. Missing and different versions count only if nothing was sent.
 	lacking := states[replication.Refused] + states[replication.Excluded] + states[replication.Conflict]
 	if r.compare {
@@ -176,6 +181,9 @@ func (r *replicationCommand) syncBucket(ctx context.Context, cl *adminapi.Client
 		if err := r.wait(ctx, cl, bucket); err != nil {
 			return err
 		}
+	}
+	if lost > 0 {
+		return fmt.Errorf("%d versions are still missing their data; run aureole admin losses in both regions", lost)
 	}
 	if lacking > 0 {
 		return fmt.Errorf("the destinations differ (versions: %d)", lacking)

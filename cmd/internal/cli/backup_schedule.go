@@ -156,6 +156,9 @@ command waits for that.`,
 func printRestored(w io.Writer, r backups.Restored) error {
 	fmt.Fprintf(w, "%s: %d versions restored (%s), %d already existed\n", r.ID, r.Restored, bytesText(r.Bytes),
 		r.Present)
+	if r.Repaired > 0 {
+		fmt.Fprintf(w, "%d existing versions had lost their data, and were repaired.\n", r.Repaired)
+	}
 	if r.Created {
 		fmt.Fprintln(w, "The bucket is new: it has no policy, no ACLs and no rules.")
 	}
@@ -164,6 +167,10 @@ func printRestored(w io.Writer, r backups.Restored) error {
 	}
 	if r.Lost > 0 {
 		return fmt.Errorf("%w: it is missing the data of %d versions: %q", backup.ErrDamaged, r.Lost, r.LostKeys)
+	}
+	if r.Unreadable > 0 {
+		return fmt.Errorf("%d existing versions are still unreadable; see aureole admin losses, and try an older backup",
+			r.Unreadable)
 	}
 	return nil
 }
@@ -174,6 +181,9 @@ func backupText(s *backups.Status) string {
 	if s.Last != nil {
 		text = fmt.Sprintf("the last good one is %v old, in %s", time.Since(s.Last.Time).Round(time.Second),
 			s.Last.Destination)
+		if s.Last.TieredBytes > 0 {
+			text += ", without the " + bytesText(s.Last.TieredBytes) + " in remote tiers"
+		}
 	}
 	switch c := s.Schedule; {
 	case c == nil:

@@ -143,7 +143,7 @@ func (s *Server) open(ctx context.Context) error {
 		s.openKeys, s.openTargets, s.openSeries, s.openMessages, s.openDevices, s.openObjects, s.openRepair,
 		s.openLogGroups, s.openNetwork, s.openZones, s.startSecretSweeper,
 		s.openCompute, s.openCluster, s.watchNodes, s.startHost, s.openAudit, s.limitAccounts,
-		s.openBackups, s.startJournal, s.openUsage, s.openFront, s.serveRegions,
+		s.openBackups, s.startJournal, s.startScrubber, s.openUsage, s.openFront, s.serveRegions,
 		s.openDNS, s.watchHostAddresses, s.activateNode, s.addSimulatedImage,
 	); err != nil {
 		return err

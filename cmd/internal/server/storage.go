@@ -170,6 +170,7 @@ func (s *Server) openRepair(ctx context.Context) (err error) {
 	c.AuditInterval, c.OrphanInterval = s.cfg.ScrubInterval, s.cfg.ScrubInterval/2
 	c.Logger, c.Observer = s.log.With("part", "repair"), &s.controllers
 	c.Node, c.CheckOrphanRemoval = s.dir.ID(), s.checkOrphanRemoval
+	c.RecordCorrupt = s.s3.objects.Scrubber.RecordCorrupt
 	var owners repair.Liveness = journal.Liveness{Store: s.store, Objects: s.s3.objects.Collector}
 	if s.dir.KeepOrphans() {
 		owners = nil // without owners no blob is removed: the records that refer to them may be lost
@@ -211,6 +212,26 @@ func (s *Server) startJournal(context.Context) error {
 			job.Run(ctx)
 		}
 	})
+	return nil
+}
+
+func (s *Server) startScrubber(ctx context.Context) error {
+	if s.node.ComputeOnly() {
+		return nil
+	}
+	scrubber, paired := s.s3.objects.Scrubber, delivery.Peer{Service: s.identity.regions}
+	err := scrubber.Connect(ctx, object.ScrubConfig{
+		Interval: s.cfg.ScrubInterval, Backups: s.storage.backups.EachScheduled, Peer: paired,
+		Report: func(lost, unchecked int64) {
+			s.storage.repairer.Counters().LostObjects.Store(lost)
+			s.storage.repairer.Counters().UncheckedObjects.Store(unchecked)
+		},
+	})
+	if err != nil {
+		return err
+	}
+	paired.ServeRepairs(scrubber)
+	s.background("object scrub", scrubber.Run)
 	return nil
 }
 

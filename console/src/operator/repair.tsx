@@ -36,6 +36,7 @@ const harmful = ['storeDamaged', 'unrepairable', 'unreadable', 'shardsDiffering'
 const labels: Record<string, string> = {
   blobsChecked: 'Blobs checked',
   bodiesLost: 'Objects or parts lost',
+  bodiesRepaired: 'Objects or parts repaired',
   bodiesUnreachable: 'Objects or parts unreachable',
   bytes: 'Replica size',
   copies: 'Replicas verified',
@@ -56,7 +57,8 @@ function Outcome({ task: { running, progress, ended, error, result } }: { task: 
   if (error) return <StatusIndicator type="error">{`Failed on ${time(ended)}: ${error}`}</StatusIndicator>;
   if (!result) return 'Not run manually since this node started.';
   const counts = Object.entries(result.counts ?? {}).filter(([name, n]) => n > 0 || !harmful.includes(name));
-  const harm = counts.some(([name]) => harmful.includes(name));
+  // What the disks cannot repair may have come from a backup or the paired region. bodiesLost counts the rest.
+  const harm = counts.some(([name]) => harmful.includes(name) && name !== 'unrepairable');
   return (
     <Stack>
       <StatusIndicator type={harm ? 'error' : 'success'}>
@@ -76,7 +78,7 @@ function Outcome({ task: { running, progress, ended, error, result } }: { task: 
             Bucket: (body) => body.bucket,
             Key: (body) => body.key,
             'Version or upload': (body) => body.versionId ?? body.uploadId,
-            Data: (body) => (body.unreachable ? 'may be on a device that does not respond' : 'lost'),
+            Data: (body) => (body.unreachable ? 'may be on a device or tier that does not respond' : 'lost'),
           }}
         />
       )}
@@ -127,6 +129,34 @@ function Replicas() {
   );
 }
 
+interface Losses {
+  objects: { bucket: string; key: string; versionId?: string; uploadId?: string; reason: string; dismissed?: true }[];
+}
+
+function KnownLosses() {
+  return (
+    <Load call={command<Losses>(['admin', 'losses'], 'GET', '/losses')}>
+      {({ objects }) =>
+        objects.length > 0 && (
+          <ResourceTable
+            title="Known losses"
+            description="The server keeps trying to repair these objects from backups and the paired region."
+            rows={objects}
+            id={(loss) => JSON.stringify(loss)}
+            columns={{
+              Bucket: (loss) => loss.bucket,
+              Key: (loss) => loss.key,
+              'Version or upload': (loss) => loss.versionId ?? loss.uploadId,
+              Status: (loss) => (loss.dismissed ? 'Dismissed' : 'Lost'),
+              Reason: (loss) => loss.reason,
+            }}
+          />
+        )
+      }
+    </Load>
+  );
+}
+
 export function Repair() {
   const tasks = command<Task[]>(['admin', 'tasks'], 'GET', '/tasks');
   return (
@@ -135,6 +165,7 @@ export function Repair() {
       description="These tasks run automatically. In a cluster, a task runs on the node that gets the request."
     >
       <Replicas />
+      <KnownLosses />
       <Load call={tasks} refresh={(all) => (all?.some((task) => task.running) ? 1000 : live)}>
         {(all) => all.map((task) => <TaskPanel key={task.task} task={task} />)}
       </Load>

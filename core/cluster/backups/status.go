@@ -21,6 +21,8 @@ type Backup struct {
 	Destination string    `json:"place"`
 	// OldestEpoch is the lowest epoch among the destination's backups, or 0 if unknown; see [OldestEpoch].
 	OldestEpoch int64 `json:"oldestEpoch,omitempty"`
+	// TieredBytes is the data in remote tiers, which the backup refers to but does not contain.
+	TieredBytes int64 `json:"tieredBytes,omitempty"`
 }
 
 // Status returns the last good backup and the schedule.
@@ -43,6 +45,13 @@ func (s *Service) Record(ctx context.Context, b Backup) error {
 	// Release the tiered data that the destination's backups no longer need.
 	if err := s.cfg.Objects.Cold.Advance(ctx, b.Destination, b.OldestEpoch); err != nil {
 		return err
+	}
+	tiers, err := s.cfg.Objects.Cold.Status(ctx)
+	if err != nil {
+		return err
+	}
+	for _, tier := range tiers.Stores {
+		b.TieredBytes += tier.Bytes
 	}
 	return update(ctx, s.cfg.Store, func(st *state) { st.Last = &b })
 }

@@ -87,9 +87,12 @@ type Report struct {
 	// HeldOrphans is the number of orphaned blobs that the node keeps until the operator reviews them.
 	HeldOrphans int64 `json:"heldOrphans,omitempty"`
 
+	// These count the objects of the whole region.
+	LostBodies       int64 `json:"lostBodies,omitempty"`
+	UncheckedObjects int64 `json:"uncheckedObjects,omitempty"` // their remote tier did not respond to the last scrub
+
 	// Results of the node's last scrub.
 	DifferingShards int64 `json:"differingShards,omitempty"`
-	LostBodies      int64 `json:"lostBodies,omitempty"`
 	Unrepairable    int64 `json:"unrepairable,omitempty"` // damaged replicas without a good one
 }
 
@@ -299,6 +302,7 @@ func (a *assessment) process() {
 
 // scrubs reports what the last scrub of each node has found.
 func (a *assessment) scrubs() {
+	var lost, unchecked int64
 	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
 		r, scrub := a.Reports[id], "aureole admin scrub"
 		if a.Roster != nil {
@@ -308,14 +312,24 @@ func (a *assessment) scrubs() {
 			a.add(KindStore, "replace the node that the log of node "+a.name(id)+" names, then run "+scrub,
 				"the replicas of %d shards differ", r.DifferingShards)
 		}
-		if r.LostBodies > 0 {
-			a.add(KindLoss, scrub+" lists them; upload them again or delete them", "%d objects are missing their data",
-				r.LostBodies)
-		}
+		lost, unchecked = max(lost, r.LostBodies), max(unchecked, r.UncheckedObjects)
 		if r.Unrepairable > 0 {
-			a.add(KindLoss, "upload their objects again or delete them, then run "+scrub,
+			a.add(KindLoss, "to find and repair their objects, run "+scrub,
 				"%d blob replicas are corrupt, and no device has a healthy copy", r.Unrepairable)
 		}
+	}
+	// After a repair, the counts of the other nodes may lag. A compute-only node has none of its own.
+	isSelf := func(n membership.NodeInfo) bool { return n.ID == a.Self }
+	if a.Roster != nil && slices.ContainsFunc(a.Roster.StorageNodes(), isSelf) {
+		lost, unchecked = a.Reports[a.Self].LostBodies, a.Reports[a.Self].UncheckedObjects
+	}
+	if lost > 0 {
+		a.add(KindLoss, "aureole admin losses lists them; repair them with aureole backup restore-bucket, "+
+			"or give them up with aureole admin dismiss-losses", "%d objects are missing their data", lost)
+	}
+	if unchecked > 0 {
+		a.add(KindLoss, "check the tier's bucket and credentials, then run aureole admin scrub",
+			"the last scrub could not read %d objects from their remote tier", unchecked)
 	}
 }
 

@@ -103,7 +103,8 @@ func (b *coldBucket) Get(ctx context.Context, o cold.Object, offset, length int6
 	body, _, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.name, o.Key, options)
 	if err != nil {
 		cancel()
-		if code := minio.ToErrorResponse(err).Code; code == minio.NoSuchKey || code == minio.NoSuchVersion {
+		switch minio.ToErrorResponse(err).Code {
+		case minio.NoSuchKey, minio.NoSuchVersion, "InvalidRange":
 			err = fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 		}
 		return nil, err

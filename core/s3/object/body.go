@@ -29,6 +29,7 @@ type dataStore struct {
 	blobSize    int64
 	maxUploads  int
 	pools       bodyPools
+	failedReads chan bloblease.Read // for the Scrubber
 }
 
 // openBody opens length bytes of r's body, beginning at offset. If the body is in blobs, a blob lease protects them
@@ -145,7 +146,7 @@ func (b *blobBody) begin() error {
 	}
 	n, err := b.readBlock()
 	b.buf = b.buffer[:n]
-	return err
+	return b.reportFailure(err)
 }
 
 // readBlock reads the rest of the current block into the buffer, up to the requested length. It stops at the end of the
@@ -204,7 +205,7 @@ func (b *blobBody) advance() error {
 		n := min(ref.Size-b.skip, b.left)
 		r, err := b.openBlob(ref, b.skip, n)
 		if err != nil {
-			return err
+			return b.reportFailure(err)
 		}
 		b.cur, b.curOff, b.curRemaining, b.skip = r, b.skip, n, 0
 	}
@@ -290,7 +291,9 @@ func (b *blobBody) WriteTo(w io.Writer) (int64, error) {
 	return done, nil
 }
 
-func (b *blobBody) failed(err error) error { return failed("object.Get", b.reader.Key, err) }
+func (b *blobBody) failed(err error) error {
+	return failed("object.Get", b.reader.Key, b.reportFailure(err))
+}
 
 func (b *blobBody) release() {
 	if b.buffer != nil {

@@ -55,8 +55,8 @@ func (s coldStore) Owner(ctx context.Context, id rows.BucketID) (string, error) 
 	return b.Owner.AccountID, nil
 }
 
-// Version implements cold.Objects.
-func (s coldStore) Version(ctx context.Context, n cold.Name) (*cold.Version, error) {
+// newMove returns nil if the version does not exist, or has no blobs.
+func (s coldStore) newMove(ctx context.Context, n cold.Name) (*bodyMove, error) {
 	b, err := s.bucket(ctx, n.Bucket)
 	if b == nil {
 		return nil, err
@@ -75,6 +75,16 @@ func (s coldStore) Version(ctx context.Context, n cold.Name) (*cold.Version, err
 	if m.refs = m.parts.refs(); len(m.refs) == 0 {
 		return nil, nil
 	}
+	return m, nil
+}
+
+// Version implements cold.Objects.
+func (s coldStore) Version(ctx context.Context, n cold.Name) (*cold.Version, error) {
+	m, err := s.newMove(ctx, n)
+	if m == nil {
+		return nil, err
+	}
+	f := m.before
 	v := &cold.Version{Class: f.Class, Body: f.Cold, Blobs: m.refs, Open: m.open, Switch: m.switchTo, Recall: m.recall}
 	l := lockOf(&f.Detail)
 	v.Lock.Hold = l.Hold == HoldOn
@@ -116,17 +126,20 @@ func (m *bodyMove) switchTo(ctx context.Context, body rows.VersionID, with *kv.B
 
 // recall copies the version's data back from the remote tier. It writes new blobs, because the previous ones may still
 // be queued for garbage collection.
-func (m *bodyMove) recall(ctx context.Context) error {
+func (m *bodyMove) recall(ctx context.Context) error { return m.recallFrom(ctx, m.copyBlob) }
+
+func (m *bodyMove) copyBlob(ctx context.Context, ref blobref.Ref, w io.Writer) error {
+	content := m.open(ctx, ref)
+	defer content.Close()
+	_, err := io.Copy(w, content)
+	return err
+}
+
+func (m *bodyMove) recallFrom(ctx context.Context, read func(context.Context, blobref.Ref, io.Writer) error) error {
 	wr, r := m.writer, m.before
 	wr.leases.AcquireWrite(r.ID)
 	defer wr.leases.ReleaseWrite(r.ID)
-	c := blobCopier{bodies: wr.bodies, samePartitions: r.Is(rows.FlagManifest)}
-	c.read = func(ctx context.Context, ref blobref.Ref, w io.Writer) error {
-		content := m.open(ctx, ref)
-		defer content.Close()
-		_, err := io.Copy(w, content)
-		return err
-	}
+	c := blobCopier{bodies: wr.bodies, read: read, samePartitions: r.Is(rows.FlagManifest)}
 	owner := rows.BackRef{Bucket: m.b.ID, Key: r.OriginalKey(m.key), WriteID: r.ID, Upload: r.Upload}
 	if err := c.copyParts(ctx, m.parts, owner); err != nil {
 		wr.bodies.dropBlobs(ctx, c.written)

@@ -1,7 +1,6 @@
 package object_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/collector"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
-	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 )
@@ -28,8 +26,11 @@ func externalWorld(t *testing.T, workers bool) (*world, *kvtest.External) {
 func errorOf[T any](_ T, err error) error { return err }
 
 func (w *world) scrub() error {
-	return errorOf(w.Collector.FindMissing(ctx, func(context.Context, blobref.Ref) error { return nil },
-		func(r collector.Reference, why error) { w.t.Errorf("the scrub reports %q: %v", r.Key, why) }))
+	return w.Collector.FindMissing(ctx, nil, func(collector.Reference) error { return nil },
+		func(r collector.Reference, why error) error {
+			w.t.Errorf("the scrub reports %q: %v", r.Key, why)
+			return nil
+		})
 }
 
 var expireAll = bucketconfig.LifecycleRule{

@@ -44,6 +44,10 @@ type Recovered struct {
 	Skipped  int64    `json:"skipped"` // they would have replaced or hidden an object
 	Lost     int64    `json:"lost"`    // the backup lacks their data
 	LostKeys []string `json:"lostKeys,omitempty"`
+
+	// These count the versions that the bucket had without their data.
+	Repaired   int64 `json:"repaired"`
+	Unreadable int64 `json:"unreadable"` // they still lack it
 }
 
 const (
@@ -55,7 +59,7 @@ const (
 
 // Recover restores a bucket's missing versions from saved, a backup of this server's metadata store. It replaces and
 // deletes nothing, and can be repeated. It is for the operator, and does not authorize. Like an import, it causes no
-// notifications and no replication.
+// notifications and no replication. It also repairs the existing versions whose data is lost.
 func (s *Service) Recover(ctx context.Context, saved kv.Store, blobs SavedBlobs, in RecoverInput) (Recovered, error) {
 	r := bucketRecovery{writer: s.writer, blobs: blobs}
 	shards, err := loadShardMap(ctx, saved, saved.Shards())
@@ -72,6 +76,11 @@ func (s *Service) Recover(ctx context.Context, saved kv.Store, blobs SavedBlobs,
 	if r.to, r.result.Created, err = s.Buckets.recoverBucket(ctx, r.from, cmp.Or(in.To, in.Bucket)); err != nil {
 		return r.result, err
 	}
+	scrubbed, err := s.Scrubber.repairPrefix(ctx, r.to, in.Prefix, blobs)
+	if err != nil {
+		return r.result, failed("object.Recover", in.Bucket, err)
+	}
+	r.result.Repaired, r.result.Unreadable = scrubbed.Repaired, scrubbed.Lost+scrubbed.Unreachable
 	// Current versions come first, so that clients never see an older one as the current version.
 	for _, family := range []byte{rows.FamObject, rows.FamVersion} {
 		if err := r.recoverFamily(ctx, family, in.Prefix); err != nil {

@@ -1,7 +1,6 @@
 package object_test
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -86,14 +85,15 @@ func TestFindMissingNamesEveryBodyThatIsGone(t *testing.T) {
 	losing(func() { w.annotate("bkt", "versions", "", "note", strings.Repeat("x", 2*blobSize)) })
 
 	var got []string
-	_, err := w.Collector.FindMissing(ctx, func(_ context.Context, ref blobref.Ref) error {
-		if !gone[ref.ID] {
+	err := w.Collector.FindMissing(ctx, nil, func(r collector.Reference) error {
+		if !gone[r.Ref.ID] {
 			return nil
 		}
 		w.put("plain", "replaced", nil) // after the check has read the old record, or before
 		return blob.ErrNotFound
-	}, func(r collector.Reference, _ error) {
+	}, func(r collector.Reference, _ error) error {
 		got = append(got, r.Bucket+"/"+r.Key+" "+r.Version+r.Upload+" "+r.Annotation)
+		return nil
 	})
 	want := []string{
 		"bkt/open " + upload + " ", "bkt/versions " + old + " ", "bkt/versions " + current + " note",

@@ -256,10 +256,14 @@ func (w *importWriter) writeReplica(ctx context.Context, rec *record, o *replica
 		if !opaque && rec.MD5 != o.Record.MD5 || !in.Checksum.IsZero() && !sameSums(rec.Sums, o.Record.Sums[:1]) {
 			return mismatch
 		}
+		if opaque {
+			rec.Detail.DataMAC = dataMAC(&w.env.key, rec.MD5[:])
+		}
 		rec.MD5, rec.Sums = o.Record.MD5, o.Record.Sums
 		return nil
 	}
 	w.upload = rows.NewVersionID(time.Now(), rows.VersionID{})
+	var md5s []byte
 	for i, p := range o.Parts {
 		if err := w.writePart(ctx, body, &rows.Part{Number: p.Number, Size: p.Size, Sums: p.Sums}); err != nil {
 			return err
@@ -268,6 +272,10 @@ func (w *importWriter) writeReplica(ctx context.Context, rec *record, o *replica
 			return mismatch
 		}
 		copy(w.parts[i].MD5[:], p.MD5)
+		md5s = append(md5s, w.lastMD5[:]...)
+	}
+	if opaque {
+		rec.Detail.DataMAC = dataMAC(&w.env.key, md5s)
 	}
 	rec.Flags |= rows.FlagManifest
 	rec.Upload, w.chunks = w.upload, rows.EncodeManifest(w.parts)

@@ -38,6 +38,7 @@ type Service struct {
 	Collector *collector.Collector
 	Cold      *cold.Service
 	Lifecycle *lifecycle.Worker
+	Scrubber  *Scrubber
 
 	kv           kv.Store
 	kms          *kms.Service
@@ -142,6 +143,7 @@ func (s *Service) connectStorage(cfg *Config, shards *rows.ShardMap) {
 // connectWorkers creates the background workers. It returns the replication worker, which also checks configurations.
 func (s *Service) connectWorkers(cfg *Config, shards *rows.ShardMap) *replication.Worker {
 	s.Collector = collector.New(s.kv, shards, s.Leases, cfg.Grace)
+	s.Scrubber = newScrubber(s, cfg)
 	s.lifecycleStore = &lifecycleStore{kv: s.kv, catalog: s.catalog, writer: s.writer, outbox: s.outbox}
 	s.Lifecycle = lifecycle.New(lifecycle.Config{
 		Store: s.kv, Shards: shards, Objects: s.lifecycleStore, Day: s.day, Tally: cfg.Tally,

@@ -166,7 +166,7 @@ func (wr *writer) storeShared(
 	f := src.f
 	rec.Flags |= f.Flags & (rows.FlagManifest | rows.FlagMultipart | rows.FlagEncrypted)
 	rec.Size, rec.MD5, rec.Sums, rec.Parts = f.Size, f.MD5, f.Sums, f.Parts
-	rec.Shared, rec.Detail.Blobs = src.shared, f.Detail.Blobs
+	rec.Shared, rec.Detail.Blobs, rec.Detail.DataMAC = src.shared, f.Detail.Blobs, f.Detail.DataMAC
 	if f.Import != nil && f.Import.ETag != "" {
 		rec.Import = &rows.Import{ETag: f.Import.ETag}
 	}

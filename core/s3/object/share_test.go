@@ -191,8 +191,9 @@ func TestConcurrentCopiesAndDeletesNeitherLoseNorLeakABody(t *testing.T) {
 				case 2:
 					err = w.Rename(ctx, alice, &object.RenameInput{Bucket: "bkt", Source: key(), Key: "renamed"})
 				case 3:
-					_, err = w.Collector.FindMissing(ctx, w.hasBlob, func(r collector.Reference, why error) {
-						t.Errorf("the object %s has lost its body: %v", r.Key, why)
+					probe := func(r collector.Reference) error { return w.hasBlob(ctx, r.Ref) }
+					err = w.Collector.FindMissing(ctx, nil, probe, func(r collector.Reference, why error) error {
+						return fmt.Errorf("the object %s has lost its body: %v", r.Key, why)
 					})
 				default:
 					_, err = w.Copy(ctx, alice, copyOf(key(), key()))

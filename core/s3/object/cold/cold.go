@@ -46,7 +46,7 @@ type Lock struct {
 // Bucket is a client for a remote tier's bucket. Every call has a timeout.
 type Bucket interface {
 	Put(ctx context.Context, key string, body io.Reader, size int64) (Object, error)
-	// Get reads a range. The error for a missing object is fs.ErrNotExist.
+	// Get reads a range. The error for a missing object, or for a range beyond its end, is fs.ErrNotExist.
 	Get(ctx context.Context, o Object, offset, length int64) (io.ReadCloser, error)
 	// List returns all versions and delete markers below a prefix.
 	List(ctx context.Context, prefix string) ([]Object, error)

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -15,57 +17,93 @@ import (
 // ErrRowLost is reported by FindMissing if the row with an object's inline data or blob list is missing.
 var ErrRowLost = errors.New("the metadata store has lost a row that locates the object data")
 
-// FindMissing checks the records of all versions, annotations and parts of uploads against their data, while the server
-// is running. probe returns an error if a blob cannot be read. found is called once for each version, annotation or
-// upload that lacks some of its data, with the first error. FindMissing returns the number of blobs that it has probed.
-func (c *Collector) FindMissing(
-	ctx context.Context, probe func(context.Context, blobref.Ref) error, found func(Reference, error),
-) (blobs int64, err error) {
-	var last Reference // the last object that was reported; the blobs of an object are visited sequentially
-	report := func(r Reference, why error) {
-		last = r.body()
-		found(r, why)
+// Scope selects the keys of a bucket from From to just before To. An empty To is the bucket's end. A nil Scope selects
+// all buckets.
+type Scope struct {
+	Bucket   rows.BucketID
+	From, To string
+}
+
+// KeyScope selects one key.
+func KeyScope(bucket rows.BucketID, key string) *Scope { return &Scope{bucket, key, key + "\x00"} }
+
+// Span returns the selected rows of a family.
+func (s *Scope) Span(family byte) kv.ScanOptions {
+	if s == nil {
+		return kv.ScanOptions{Lower: []byte{family}, Upper: []byte{family + 1}}
 	}
-	for _, shard := range kv.IndexShards(c.store) {
-		err := c.eachReference(ctx, shard, func(r Reference) error {
-			// Report each object once. A reference without a blob, which equals its body(), marks a lost row.
-			if r.body() == last {
-				return nil
-			} else if r == r.body() {
-				report(r, ErrRowLost)
+	span := rows.Span(family, s.Bucket, nil)
+	if family == rows.FamBucketState {
+		return span
+	}
+	first := func(key string) []byte {
+		if family == rows.FamObject {
+			return rows.ObjectKey(s.Bucket, key)
+		}
+		return rows.KeyPrefix(family, s.Bucket, key, 0)
+	}
+	span.Lower = first(s.From)
+	if s.To != "" {
+		span.Upper = first(s.To)
+	}
+	return span
+}
+
+// Shards returns the index shards that have the rows of a scope.
+func (c *Collector) Shards(s *Scope) []kv.Shard {
+	if s == nil {
+		return kv.IndexShards(c.store)
+	}
+	return c.shards.Bucket(s.Bucket).All()
+}
+
+// FindMissing checks the records of versions, annotations and parts of uploads against their data, while the server
+// is running. probe returns an error if a blob cannot be read. found is called once for each item that lacks some of
+// its data, with the first error.
+func (c *Collector) FindMissing(
+	ctx context.Context, in *Scope, probe func(Reference) error, found func(Reference, error) error,
+) error {
+	var last Item // the last one that was reported; the blobs of an item are visited sequentially
+	for _, shard := range c.Shards(in) {
+		err := c.eachReference(ctx, shard, in, func(r Reference) error {
+			if r.Item == last {
 				return nil
 			}
-			blobs++
-			why := probe(ctx, r.Ref)
-			if why == nil {
-				return nil
+			why := ErrRowLost
+			if r.Ref != (blobref.Ref{}) {
+				why = probe(r)
 			}
-			// The object may have been deleted since its row was read, and its blobs collected.
-			still, err := c.stillRefers(ctx, shard, r)
-			if still && err == nil {
-				report(r, why)
+			if why == nil || ctx.Err() != nil {
+				return ctx.Err()
 			}
-			return err
+			// The object may have been deleted or moved since its row was read, and its blobs collected.
+			now, err := c.Blobs(ctx, r.Item)
+			if !slices.ContainsFunc(now, func(n Reference) bool { return n.Ref == r.Ref && n.Cold == r.Cold }) {
+				return err
+			}
+			last = r.Item
+			return found(r, why)
 		})
 		if err != nil {
-			return blobs, fmt.Errorf("collector: check the object data of shard %d: %w", shard, err)
+			return fmt.Errorf("collector: check the object data of shard %d: %w", shard, err)
 		}
 	}
-	return blobs, nil
+	return nil
 }
 
 // eachReference calls fn for the references in a shard. A reference without a blob stands for a lost row. The shard is
 // read in chunks, each from a new View, and no View is open while fn runs.
-func (c *Collector) eachReference(ctx context.Context, shard kv.Shard, fn func(Reference) error) error {
+func (c *Collector) eachReference(ctx context.Context, shard kv.Shard, in *Scope, fn func(Reference) error) error {
 	const chunkReferences = 4096
 	var chunk []Reference
 	keep := func(r Reference) error { chunk = append(chunk, r); return nil }
 	w := references{ctx: ctx, fn: keep, lost: keep}
 	for _, f := range w.families() {
-		for next := []byte{f.family}; next != nil; chunk = chunk[:0] {
+		span := in.Span(f.family)
+		for next := span.Lower; next != nil; chunk = chunk[:0] {
 			err := kv.Read(ctx, c.store, shard, func(view kv.View) (err error) {
 				started := time.Now()
-				it := view.Scan(kv.ScanOptions{Lower: next, Upper: []byte{f.family + 1}})
+				it := view.Scan(kv.ScanOptions{Lower: next, Upper: span.Upper})
 				w.view, next = view, nil
 				for ok := it.First(); ok && err == nil && next == nil; ok = it.Next() {
 					err = cmp.Or(f.row(it.Key(), it.Value()), ctx.Err())
@@ -86,20 +124,23 @@ func (c *Collector) eachReference(ctx context.Context, shard kv.Shard, fn func(R
 	return nil
 }
 
-// stillRefers reports whether a record of the key of r refers to its blob now.
-func (c *Collector) stillRefers(ctx context.Context, shard kv.Shard, r Reference) (still bool, err error) {
-	err = kv.Read(ctx, c.store, shard, func(view kv.View) error {
-		w := references{
-			ctx: ctx, view: view, lost: func(Reference) error { return nil },
-			fn: func(now Reference) error { still = still || now.Ref.ID == r.Ref.ID; return nil },
+// Blobs returns the current references of an item, in the order of its data. A deleted item has none.
+func (c *Collector) Blobs(ctx context.Context, of Item) (all []Reference, err error) {
+	keep := func(r Reference) error {
+		if r.Item == of {
+			all = append(all, r)
 		}
-		return w.ofKey(r.bucket, r.Key)
+		return nil
+	}
+	err = kv.Read(ctx, c.store, c.shards.Bucket(of.BucketID).Of(of.Key), func(view kv.View) error {
+		w := references{ctx: ctx, view: view, fn: keep, lost: keep}
+		current, noncurrent := rows.ObjectKey(of.BucketID, of.Key), rows.VersionKey(of.BucketID, of.Key, of.ID)
+		parts := rows.KeyWithID(rows.FamPart, of.BucketID, of.Key, of.ID)
+		return errors.Join(
+			w.each(current, keys.Next(current), w.object),
+			w.each(noncurrent, keys.Next(noncurrent), w.version),
+			w.each(parts, keys.PrefixEnd(parts), w.part),
+		)
 	})
-	return still, err
-}
-
-// body returns the part that all blob references of one version, annotation or upload share.
-func (r Reference) body() Reference {
-	r.Ref = blobref.Ref{}
-	return r
+	return all, err
 }

@@ -1,11 +1,11 @@
 package collector
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/blobref"
@@ -13,16 +13,24 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
+// Item identifies a version, an annotation of a version, or an incomplete upload.
+type Item struct {
+	BucketID   rows.BucketID
+	Key        string
+	ID         rows.VersionID // ID of the version or the upload
+	Annotation string         // the name, for an annotation
+}
+
 // Reference is a reference from a record to a blob.
 type Reference struct {
-	Ref        blobref.Ref
-	Bucket     string
-	Key        string
-	Version    string // the version ID as clients see it; empty for a part of an upload
-	Upload     string // the upload ID, for a part
-	Annotation string // the name, if the blob belongs to an annotation of the version
+	Item
+	Bucket  string
+	Version string // the version ID as clients see it; empty for a part of an upload
+	Upload  string // the upload ID, for a part
 
-	bucket rows.BucketID
+	Ref   blobref.Ref    // zero if the row with the item's inline data or blob list is lost
+	Owner rows.BackRef   // a back reference by which garbage collection finds the record
+	Cold  rows.VersionID // ID of the copy in a remote tier; zero if the blob is local
 }
 
 // References calls fn for every blob that versions, their annotations and parts of uploads refer to in a snapshot of an
@@ -45,7 +53,7 @@ type references struct {
 	names map[rows.BucketID]string
 
 	// lost is called for a record that lacks the row with its data or with the list of its blobs. If lost is nil,
-	// inline objects are not looked up, and a missing list is an error.
+	// inline and tiered objects are skipped, and a missing list is an error.
 	lost func(Reference) error
 }
 
@@ -64,16 +72,6 @@ func (w *references) families() []familyWalk {
 		{rows.FamVersion, w.version},
 		{rows.FamPart, w.part},
 	}
-}
-
-// ofKey scans the rows of one key.
-func (w *references) ofKey(bucket rows.BucketID, key string) error {
-	current := rows.ObjectKey(bucket, key)
-	return errors.Join(
-		w.each(current, append(slices.Clone(current), 0), w.object),
-		w.each(rows.KeyPrefix(rows.FamVersion, bucket, key, 0), rows.KeyEnd(rows.FamVersion, bucket, key), w.version),
-		w.each(rows.KeyPrefix(rows.FamPart, bucket, key, 0), rows.KeyEnd(rows.FamPart, bucket, key), w.part),
-	)
 }
 
 func (w *references) each(lower, upper []byte, row func(key, value []byte) error) error {
@@ -127,7 +125,10 @@ func (w *references) part(row, value []byte) error {
 	if err := p.Decode(value); err != nil {
 		return err
 	}
-	return w.visit(Reference{Bucket: w.names[bucket], Key: key, Upload: upload.String(), bucket: bucket}, p.Pieces)
+	return w.visit(Reference{
+		Item: Item{BucketID: bucket, Key: key, ID: upload}, Bucket: w.names[bucket], Upload: upload.String(),
+		Owner: rows.BackRef{Bucket: bucket, Key: key, WriteID: p.WriteID, Upload: upload, Number: p.Number},
+	}, p.Pieces)
 }
 
 // record reports the blobs of a version and of its annotations.
@@ -136,7 +137,9 @@ func (w *references) record(bucket rows.BucketID, key string, value []byte) erro
 	if err := r.Decode(value); err != nil {
 		return err
 	}
-	at := Reference{Bucket: w.names[bucket], Key: key, Version: rows.NullVersion, bucket: bucket}
+	at := Reference{
+		Item: Item{BucketID: bucket, Key: key, ID: r.ID}, Bucket: w.names[bucket], Version: rows.NullVersion,
+	}
 	if !r.Is(rows.FlagNull) {
 		at.Version = r.PublicID()
 	}
@@ -160,11 +163,20 @@ func (w *references) orLost(at Reference, err error) error {
 
 func (w *references) body(at Reference, r *rows.Version) error {
 	// Data in a remote tier has no local blobs.
-	if !r.Cold.IsZero() {
+	if !r.Cold.IsZero() && w.lost == nil {
 		return nil
 	}
+	at.Cold = r.Cold
+	at.Owner = rows.BackRef{Bucket: at.BucketID, Key: r.OriginalKey(at.Key), WriteID: r.ID, Upload: r.Upload}
+	if r.Shared != "" { // the blobs may outlive this version
+		_, key, id, _, err := rows.DecodeKeyed([]byte(r.Shared))
+		if err != nil {
+			return err
+		}
+		at.Owner = rows.BackRef{Bucket: at.BucketID, Key: key, WriteID: id}
+	}
 	if r.Is(rows.FlagInline) && w.lost != nil {
-		_, err := w.view.Get(rows.BodyKey(at.bucket, at.Key, r.ID))
+		_, err := w.view.Get(rows.BodyKey(at.BucketID, at.Key, r.ID))
 		return err
 	}
 	if !r.Is(rows.FlagManifest) {
@@ -175,7 +187,7 @@ func (w *references) body(at Reference, r *rows.Version) error {
 		return w.visit(at, refs)
 	}
 	m, err := rows.OpenManifest(func(chunk uint32) ([]byte, error) {
-		v, err := w.view.Get(rows.ChunkKey(at.bucket, at.Key, r.ID, chunk))
+		v, err := w.view.Get(rows.ChunkKey(at.BucketID, at.Key, r.ID, chunk))
 		return v.Data, err
 	})
 	if err != nil {
@@ -183,6 +195,7 @@ func (w *references) body(at Reference, r *rows.Version) error {
 	}
 	var visitErr error
 	err = m.Each(0, func(_ int, _ int64, p *rows.Part) bool {
+		at.Owner.Number = p.Number
 		visitErr = w.visit(at, p.Pieces)
 		return visitErr == nil
 	})
@@ -195,12 +208,16 @@ func (w *references) annotation(at Reference, r *rows.Version, value []byte) err
 	if err := a.Decode(value); err != nil || a.Is(rows.FlagInRecord) || a.Size == 0 {
 		return err
 	}
-	payload, err := w.view.Get(r.PayloadRow(at.bucket, at.Key, a.ID))
+	payload, err := w.view.Get(r.PayloadRow(at.BucketID, at.Key, a.ID))
 	if err != nil {
 		return fmt.Errorf("collector: annotation of %s/%s: %w", at.Bucket, at.Key, err)
 	}
 	if a.Is(rows.FlagInline) {
 		return nil
+	}
+	set := r.AnnotationSet()
+	at.Owner = rows.BackRef{
+		Annotation: true, Bucket: at.BucketID, Key: cmp.Or(set.Key, at.Key), WriteID: a.ID, Upload: set.VersionID(),
 	}
 	refs, err := rows.DecodeRefs(payload.Data)
 	if err != nil {

@@ -30,6 +30,10 @@ type SyncPage struct {
 	Queued      int64           `json:"queued"`
 	Differences []Difference    `json:"differences"` // the first versions that are neither equal nor sent
 	Next        *Position       `json:"next"`        // nil on the last page
+
+	// The operator's sync also repairs lost object data in both regions. These count the versions.
+	Repaired int64 `json:"repaired,omitempty"`
+	Lost     int64 `json:"lost,omitempty"`
 }
 
 // Difference describes the state of one version at one destination.

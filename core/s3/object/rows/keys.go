@@ -20,6 +20,7 @@ const (
 	FamFailure     = 'F' // (bucket, queue, key, version ID) -> Outbox that a destination has refused
 	FamGarbage     = 'G' // (due, ID) -> blobs to delete
 	FamAlias       = 'I' // (bucket, key, version ID in a migration source) -> version ID
+	FamLoss        = 'L' // (kind, ...) -> a corrupt blob, or an object whose data is lost
 	FamOutbox      = 'N' // (bucket, queue, ID) -> Outbox
 	FamObject      = 'O' // (bucket, key) -> record of the current version
 	FamPart        = 'P' // (bucket, key, upload, number) -> part

@@ -32,6 +32,8 @@ type Detail struct {
 	EncID        string `msg:"ei,omitempty"` // ARN of the key that encrypts the data key
 	EncContext   string `msg:"ec,omitempty"`
 	EncBucketKey bool   `msg:"eb,omitempty"` // as requested; it has no effect here
+	// DataMAC authenticates the plaintext of an SSE-KMS replica, whose ETag only the original's data key can verify.
+	DataMAC []byte `msg:"em,omitempty"`
 
 	Replication     uint8  `msg:"rs,omitempty"` // a ReplicationStatus
 	ReplicationLeft uint32 `msg:"rl,omitempty"` // number of outbox entries without a result

@@ -724,8 +724,8 @@ func (z *CompletedUpload) Msgsize() (s int) {
 func (z *Detail) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(34)
-	var zb0001Mask uint64 /* 34 bits */
+	zb0001Len := uint32(35)
+	var zb0001Mask uint64 /* 35 bits */
 	_ = zb0001Mask
 	if z.ContentType == "" {
 		zb0001Len--
@@ -823,45 +823,49 @@ func (z *Detail) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Replication == 0 {
+	if z.DataMAC == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.ReplicationLeft == 0 {
+	if z.Replication == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.RefusedBy == nil {
+	if z.ReplicationLeft == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.TargetVersions == nil {
+	if z.RefusedBy == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Expired == false {
+	if z.TargetVersions == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.Ordered == false {
+	if z.Expired == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.TagsChanged == 0 {
+	if z.Ordered == false {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.ACLChanged == 0 {
+	if z.TagsChanged == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.HoldChanged == 0 {
+	if z.ACLChanged == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.Annotations == nil {
+	if z.HoldChanged == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
+	}
+	if z.Annotations == nil {
+		zb0001Len--
+		zb0001Mask |= 0x400000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -995,16 +999,21 @@ func (z *Detail) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.EncBucketKey)
 		}
 		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+			// string "em"
+			o = append(o, 0xa2, 0x65, 0x6d)
+			o = msgp.AppendBytes(o, z.DataMAC)
+		}
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "rs"
 			o = append(o, 0xa2, 0x72, 0x73)
 			o = msgp.AppendUint8(o, z.Replication)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "rl"
 			o = append(o, 0xa2, 0x72, 0x6c)
 			o = msgp.AppendUint32(o, z.ReplicationLeft)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "rf"
 			o = append(o, 0xa2, 0x72, 0x66)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.RefusedBy)))
@@ -1012,7 +1021,7 @@ func (z *Detail) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.RefusedBy[za0003])
 			}
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "rv"
 			o = append(o, 0xa2, 0x72, 0x76)
 			o = msgp.AppendMapHeader(o, uint32(len(z.TargetVersions)))
@@ -1021,32 +1030,32 @@ func (z *Detail) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, za0005)
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "rx"
 			o = append(o, 0xa2, 0x72, 0x78)
 			o = msgp.AppendBool(o, z.Expired)
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "ro"
 			o = append(o, 0xa2, 0x72, 0x6f)
 			o = msgp.AppendBool(o, z.Ordered)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "tt"
 			o = append(o, 0xa2, 0x74, 0x74)
 			o = msgp.AppendInt64(o, z.TagsChanged)
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "ta"
 			o = append(o, 0xa2, 0x74, 0x61)
 			o = msgp.AppendInt64(o, z.ACLChanged)
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "th"
 			o = append(o, 0xa2, 0x74, 0x68)
 			o = msgp.AppendInt64(o, z.HoldChanged)
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "an"
 			o = append(o, 0xa2, 0x61, 0x6e)
 			if z.Annotations == nil {
@@ -1327,6 +1336,28 @@ func (z *Detail) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "EncBucketKey")
 				return
 			}
+		case "em":
+			var zb0008 uint32
+			zb0008, bts, err = msgp.ReadBytesHeader(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "DataMAC")
+				return
+			}
+			if zb0008 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if z.DataMAC == nil || uint32(cap(z.DataMAC)) < zb0008 {
+				z.DataMAC = make([]byte, zb0008)
+			} else {
+				z.DataMAC = z.DataMAC[:zb0008]
+			}
+			if uint32(len(bts)) < zb0008 {
+				err = msgp.ErrShortBytes
+				return
+			}
+			copy(z.DataMAC, bts[:zb0008])
+			bts = bts[zb0008:]
 		case "rs":
 			z.Replication, bts, err = msgp.ReadUint8Bytes(bts)
 			if err != nil {
@@ -1340,20 +1371,20 @@ func (z *Detail) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "rf":
-			var zb0008 uint32
-			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0009 uint32
+			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "RefusedBy")
 				return
 			}
-			if zb0008 > z26707251limitArrays {
+			if zb0009 > z26707251limitArrays {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.RefusedBy) >= int(zb0008) {
-				z.RefusedBy = (z.RefusedBy)[:zb0008]
+			if cap(z.RefusedBy) >= int(zb0009) {
+				z.RefusedBy = (z.RefusedBy)[:zb0009]
 			} else {
-				z.RefusedBy = make([]string, zb0008)
+				z.RefusedBy = make([]string, zb0009)
 			}
 			for za0003 := range z.RefusedBy {
 				z.RefusedBy[za0003], bts, err = msgp.ReadStringBytes(bts)
@@ -1363,24 +1394,24 @@ func (z *Detail) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "rv":
-			var zb0009 uint32
-			zb0009, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0010 uint32
+			zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "TargetVersions")
 				return
 			}
-			if zb0009 > z26707251limitMaps {
+			if zb0010 > z26707251limitMaps {
 				err = msgp.ErrLimitExceeded
 				return
 			}
 			if z.TargetVersions == nil {
-				z.TargetVersions = make(map[string]string, zb0009)
+				z.TargetVersions = make(map[string]string, zb0010)
 			} else if len(z.TargetVersions) > 0 {
 				clear(z.TargetVersions)
 			}
-			for zb0009 > 0 {
+			for zb0010 > 0 {
 				var za0005 string
-				zb0009--
+				zb0010--
 				var za0004 string
 				za0004, bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
@@ -1463,7 +1494,7 @@ func (z *Detail) Msgsize() (s int) {
 	for za0002 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0002])
 	}
-	s += 2 + msgp.BytesPrefixSize + len(z.Blobs) + 2 + msgp.BytesPrefixSize + len(z.Body) + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len(z.ACL) + 2 + msgp.StringPrefixSize + len(z.OriginalKey) + 3 + msgp.StringPrefixSize + len(z.Renamed) + 2 + msgp.Uint8Size + 3 + msgp.BytesPrefixSize + len(z.EncKey) + 3 + msgp.StringPrefixSize + len(z.EncID) + 3 + msgp.StringPrefixSize + len(z.EncContext) + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint32Size + 3 + msgp.ArrayHeaderSize
+	s += 2 + msgp.BytesPrefixSize + len(z.Blobs) + 2 + msgp.BytesPrefixSize + len(z.Body) + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len(z.ACL) + 2 + msgp.StringPrefixSize + len(z.OriginalKey) + 3 + msgp.StringPrefixSize + len(z.Renamed) + 2 + msgp.Uint8Size + 3 + msgp.BytesPrefixSize + len(z.EncKey) + 3 + msgp.StringPrefixSize + len(z.EncID) + 3 + msgp.StringPrefixSize + len(z.EncContext) + 3 + msgp.BoolSize + 3 + msgp.BytesPrefixSize + len(z.DataMAC) + 3 + msgp.Uint8Size + 3 + msgp.Uint32Size + 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.RefusedBy {
 		s += msgp.StringPrefixSize + len(z.RefusedBy[za0003])
 	}
