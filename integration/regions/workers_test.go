@@ -47,6 +47,7 @@ func TestTerraformWorkersFailOver(t *testing.T) {
 		if args, ok := strings.CutPrefix(line, "aureole "); ok {
 			return p.cli(s, strings.Fields(strings.ReplaceAll(args, "$account", p.account))...)
 		}
+		line = `aws() { command aws --endpoint-url "$AWS_ENDPOINT_URL" "$@"; }; ` + line // older versions need the flag
 		path := "PATH=" + filepath.Dir(harness.Tool(t, "aws")) + ":" + os.Getenv("PATH")
 		return harness.Run(t, harness.Command{
 			Path: "/bin/sh", Args: []string{"-ec", line}, Env: append(asTenant(s).AWSEnv(), path, "bucket="+bucket),
