@@ -111,12 +111,13 @@ func TestBucketsReplicateWithTheirRestrictions(t *testing.T) {
 		aliceAtB.await(s3("GET", "/files", ""), "Key", "1-old")
 		a.wantError(s3("GET", "/files?replication", ""), "ReplicationConfigurationNotFoundError")
 
-		// After an outage, objects are retried sooner than settings.
-		testutil.Must(s.t, b.node.Stop())
+		// While the new policy cannot arrive, neither may the object.
+		b.node.MustCLI("region", "replicate", s.account, "--off")
 		a.must(s3("PUT", "/files?policy", denyAlice))
 		a.must(s3("PUT", "/files/2-denied", "data"))
-		testutil.Must(s.t, b.node.Start())
-		aliceAtB.Close()
+		time.Sleep(5 * time.Second)
+		b.want(s3("GET", "/files", ""), "Key", "1-old")
+		s.replicateBuckets()
 		b.await(s3("GET", "/files", ""), "Key", "1-old", "2-denied")
 		aliceAtB.wantError(s3("GET", "/files/2-denied", ""), "AccessDenied")
 
