@@ -97,6 +97,12 @@ func TestMirrorIsNotOverwrittenByACorruptVolume(t *testing.T) {
 	r := shared(t)
 	g, v := r.launchWithMirroredData(t)
 	mirror := g.mirrorHost(t)
+	for _, spare := range r.hosts[1:] {
+		if spare != mirror { // after a slow reboot, it would get a new mirror
+			r.cluster(t, "cordon", spare.name)
+			defer r.cluster(t, "promote", spare.name)
+		}
+	}
 	testutil.Eventually(t, "the write has left the write-intent bitmap", func() bool {
 		log, _ := os.ReadFile(filepath.Join(r.hosts[0].Data[0], "machines", "intent-logs", v.id))
 		return bytes.Count(log, []byte(v.id)) == 1 // for the size of the file, and for no region
