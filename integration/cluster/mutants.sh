@@ -21,7 +21,7 @@ mutant 'a renewed lease is not taken back' $r/read.go 's/p, lease, _ = l.point(f
 mutant 'an unknown outcome is retried' $r/commit.go 's/|| errors.Is(err, peer.ErrUnreachable)/|| err != nil/' $r TestFaults "$long"
 mutant 'the log is cut before the state is synced' $r/snapshot.go 's/err, l.st.cfg.State.Sync()/err/' $r TestFaults "$long"
 mutant 'the log is not synced' storage/kv/local/commit.go 's/ApplyNoSyncWait(pb, pebble.Sync)/Apply(pb, pebble.NoSync)/' $r TestFaults "$long"
-mutant 'new nodes get only the log' $r/snapshot.go 's/state.Position(s) + 2/state.Position(s) + 1/' $r TestNewNodesGetRows
+mutant 'new nodes get only the log' $r/snapshot.go 's/state.Position(s)+2/state.Position(s)+1/' $r TestNewNodesGetRows
 mutant 'a snapshot keeps deleted rows' storage/kv/local/replica.go 's/w.DeleteRange(from, end)/nil/' $r TestSnapshot
 mutant 'two replicas on one node are enough' storage/blobpool/pool.go 's/!v.spread ||/true ||/' storage/blobpool/remote TestWriteNeeds
 mutant 'any certificate is accepted' storage/peer/identity.go 's/ed25519.Verify(.*/true/' storage/peer Test

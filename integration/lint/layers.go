@@ -108,7 +108,7 @@ var layers = map[string][]string{
 	"core/host/supervisor":  {"hypervisor", "netfw/imds", "storage/datadir", "storage/peer"},
 
 	"core/cluster": {"storage/blob", "storage/blobpool/...", "storage/blobref", "storage/clock", "storage/cluster",
-		"storage/datadir", "storage/index", "storage/kv/...", "storage/peer", "storage/repair",
+		"storage/datadir", "storage/index", "storage/journal", "storage/kv/...", "storage/peer", "storage/repair",
 		"storage/ring"},
 	"core/cluster/backups": {"storage/backup", "storage/blobref", "storage/kv", "storage/recovery"},
 	"core/cluster/health": {"storage/blob", "storage/blobpool", "storage/blobref", "storage/clock",

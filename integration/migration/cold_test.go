@@ -98,7 +98,8 @@ type coldRounds struct {
 
 func startColdRounds(t *testing.T, far *store, bucket string) *coldRounds {
 	r := &coldRounds{t: t, far: far, bucket: bucket, locked: bucket == "locked"}
-	r.server = harness.Start(t, harness.Options{Standalone: true, Args: []string{"--delete-grace", "1s", harness.NoJournal}})
+	r.server = harness.Start(t, harness.Options{Standalone: true,
+		Args: []string{"--delete-grace", "1s", harness.NoJournal}})
 	r.near = connect(r.server.Endpoint, r.server.AccessKey, r.server.SecretKey)
 	forward := httputil.NewSingleHostReverseProxy(testutil.MustGet(url.Parse(far.url))(t))
 	forward.Transport, forward.ErrorLog = &r.proxy, slog.NewLogLogger(slog.DiscardHandler, 0)

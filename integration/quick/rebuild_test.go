@@ -14,7 +14,6 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
-	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 const sseHeader = "x-amz-server-side-encryption"
@@ -188,7 +187,7 @@ func TestNodeReportsCommitsThatTheClusterHasLost(t *testing.T) {
 
 		err := a.Start()
 		time.Sleep(15 * time.Second)
-		if err = errors.Join(err, a.Stop()); !errors.Is(err, datadir.ErrSetAside) {
+		if err = errors.Join(err, a.Stop()); !strings.Contains(fmt.Sprint(err), "was set aside") {
 			testutil.Must(t, err)
 		}
 		testutil.Must(t, a.Start()) // as "aureole serve" does

@@ -170,7 +170,8 @@ func TestUnrelatedBucketsMergeOnlyByARule(t *testing.T) {
 			"</Role><Rule><Status>Enabled</Status><Prefix/><Destination><Bucket>arn:aws:s3:::files</Bucket></Destination></Rule></ReplicationConfiguration>"))
 		b.await(s3("GET", "/files?policy", ""), "Effect", "Deny")
 
-		a.must(s3("PUT", "/files?encryption", "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>aws:kms</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"))
+		a.must(s3("PUT", "/files?encryption",
+			"<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>aws:kms</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"))
 		a.must(newSecret("one", ""))
 		a.must(api("sqs:CreateQueue", `{"QueueName":"q"}`))
 		a.must(api("ec2:CreateVolume", "Size=1&AvailabilityZone=%s",

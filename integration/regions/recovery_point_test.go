@@ -98,7 +98,8 @@ func TestDeletionsAndOverwritesWaitForEarlierWrites(t *testing.T) {
 		const metric = `aureole_replication_recovery_point_timestamp_seconds{bucket="data",source="data"}`
 		shown, seconds := p.cli(p.b, "region", "status"), testutil.MustGet(p.b.Metrics())(t)[metric]
 		if !strings.Contains(shown, point.Format(time.RFC3339)) || int64(seconds) != point.Unix() {
-			t.Errorf("without the primary, want the recovery point %v, got the metric %v and\n%s", point, seconds, shown)
+			t.Errorf("without the primary, want the recovery point %v, got the metric %v and\n%s", point, seconds,
+				shown)
 		}
 	})
 }

@@ -12,7 +12,8 @@ import (
 // RecoveryPoints returns a collector for the recovery points of the buckets that the paired region replicates to.
 func RecoveryPoints(w *replication.Worker) prometheus.Collector {
 	return &recoveryPoints{w, gauge("replication_recovery_point_timestamp_seconds",
-		"Time up to which a bucket has all writes of its source in the paired region; 0 if unknown.", "bucket", "source")}
+		"Time up to which a bucket has all writes of its source in the paired region; 0 if unknown.", "bucket",
+		"source")}
 }
 
 type recoveryPoints struct {

@@ -161,7 +161,8 @@ func TestHostileRegionCannotDestroyOrHideLockedData(t *testing.T) {
 			t.Errorf("an offer with other settings returned %v, want it to wait for them", err)
 		}
 		c.must(s3("PUT", "/model", ""))
-		c.must(s3("PUT", "/model?lifecycle", "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><Expiration><Days>1</Days></Expiration><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule></LifecycleConfiguration>"))
+		c.must(s3("PUT", "/model?lifecycle",
+			"<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><Expiration><Days>1</Days></Expiration><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule></LifecycleConfiguration>"))
 		rules := h.tamper("s3", "model", document{"Changed": nil})["Document"].(document)["Docs"].(document)["20"]
 		set("files", lifecycle, string(testutil.MustGet(base64.StdEncoding.DecodeString(rules.(string)))(t)))
 		time.Sleep(time.Minute)

@@ -10,7 +10,7 @@ import (
 const lostPlacements = 1 << 10
 
 // DistrustMirrors records all mirrors as stale in a rebuilt metadata store, which may have missed that one fell behind.
-// No mirror can then take over before the two hosts have compared their copies. No server may be using the store.
+// No mirror can then take over before the two hosts have compared their copies. The servers must be stopped.
 func DistrustMirrors(ctx context.Context, store kv.Store) error {
 	return kv.Read(ctx, store, kv.Control, func(v kv.View) error {
 		return Scan(v, VolumePrefix, func(row []byte, d *Volume) error {
