@@ -106,7 +106,8 @@ func Restart(ctx context.Context, store kv.Store) error {
 	if err != nil || h.Indexes == nil {
 		return err
 	}
-	h.Indexes = nil
+	// The new Sequence makes orphans of the segments of failed rounds, even if no round follows.
+	h.Indexes, h.Sequence = nil, max(h.Sequence, time.Now().UnixMicro())
 	return h.commit(ctx, store, nil)
 }
 

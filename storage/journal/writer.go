@@ -45,7 +45,7 @@ type lag struct {
 
 // Step does this node's periodic work, and returns when to call it again.
 func (w *Writer) Step(ctx context.Context) (time.Duration, error) {
-	began, pause := time.Now(), cmp.Or(w.Interval, time.Hour)
+	began, pause := time.Now(), cmp.Or(w.Interval, time.Minute)
 	h, err := readHead(ctx, w.Replica)
 	if err = errors.Join(err, w.Replica.TrimChangeLog(ctx, h.Indexes)); err != nil {
 		return pause, fmt.Errorf("journal: %w", err)
