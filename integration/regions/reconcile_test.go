@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/iam"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -122,6 +123,25 @@ func TestDeletionsWaitUntilARestoredRegionIsRefilled(t *testing.T) {
 		b.wantCurrent("while the pack is in transit", "old:1")
 		p.wantCovered("a delivered object", written, true)
 		b.wantCurrent("in the end", "pack:10000000")
+	})
+}
+
+func TestRestoredRegionIsRefilledOnceItAcceptsReplicas(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, p *virtualPair) {
+		a, b := p.mirroredBuckets()
+		goBack := saveBackup(p, p.b)
+		a.write("key", 1)
+		written := time.Now()
+		p.wantCovered("a delivered object", written, true)
+		goBack()
+		testutil.MustGet(b.PutBucketPolicy(t.Context(), &s3.PutBucketPolicyInput{Bucket: b.name, Policy: new(
+			`{"Statement":{"Effect":"Deny","Principal":"*","Action":"s3:ReplicateObject","Resource":"arn:aws:s3:::data/*"}}`,
+		)}))(t)
+		p.cli(p.b, "admin", "confirm-original")
+		p.wantCovered("a lost object", written, false)
+		testutil.MustGet(b.DeleteBucketPolicy(t.Context(), &s3.DeleteBucketPolicyInput{Bucket: b.name}))(t)
+		p.wantCovered("the next comparison", written, true)
+		a.wantSame(b, true)
 	})
 }
 

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -54,12 +55,14 @@ type pass struct {
 
 	Differences
 	OldestMissing time.Time
+	Refused       bool // the destination has refused to compare a version that it may have lost
 }
 
 // progress is the source's durable state for one destination.
 type progress struct {
 	Last         pass  // zero before the first has ended
 	Running      *pass `json:",omitempty"`
+	Unresolved   *pass `json:",omitempty"` // the previous pass, if Refused; the next continues its repair
 	Equal        time.Time
 	Unequal      int // passes since Equal
 	Persistent   bool
@@ -128,7 +131,7 @@ func (w *Worker) advance(ctx context.Context, b *Bucket, destination string, p *
 	if err != nil {
 		return err
 	}
-	if next := p.nextPass(now, started.UTC()); next != nil {
+	if next := p.nextPass(now, b.Config.Saved, started.UTC()); next != nil {
 		// An upload that began before the rules would commit without being queued, possibly behind the pass.
 		if err := w.cfg.Objects.FenceWrites(ctx, b); err != nil {
 			return err
@@ -151,8 +154,8 @@ func (w *Worker) advance(ctx context.Context, b *Bucket, destination string, p *
 	return nil
 }
 
-// nextPass returns the pass to start, or nil.
-func (p *progress) nextPass(now basis, started time.Time) *pass {
+// nextPass returns the pass to start, or nil. saved is StoredConfig.Saved.
+func (p *progress) nextPass(now basis, saved, started time.Time) *pass {
 	// Unqueued versions neither interrupt a pass nor start one at once, because they may keep coming.
 	same := func(b basis) bool { return now == basis{b.Destination, b.Source, b.Rules, now.Unqueued} }
 	last, before := &p.Last, p.Last.Basis.Destination
@@ -172,15 +175,23 @@ func (p *progress) nextPass(now basis, started time.Time) *pass {
 		Filled: !last.Started.IsZero() && last.Missing == 0, Scheduled: now == last.Basis,
 		Restarted: now.Destination != before, Replaced: now.Destination.Incarnation != before.Incarnation,
 	}
-	if last.Started.IsZero() {
-		s.Restarted, s.Replaced = now.Destination.Restored, now.Destination.Restored
+	// Before the first pass, restarts go unnoticed, so assume one. A rule without a date may be from an older build, and
+	// the destination may have expired years of its replicas.
+	if last.Started.IsZero() && !now.Destination.Restored {
+		s.Replaced, s.Cutoff = false, cmp.Or(s.Cutoff, saved, started.Add(-compareInterval))
 	}
 	s.Recent = s.Restarted && !s.Replaced && now.Source == last.Basis.Source && now.Rules == last.Basis.Rules
+	if u := p.Unresolved; u != nil {
+		s.Restarted, s.Replaced, s.Cutoff = true, s.Replaced || u.Replaced, earlier(s.Cutoff, u.Cutoff)
+	}
 	return s
 }
 
 func (p *progress) finish(s *pass) {
-	p.Running = nil
+	p.Running, p.Unresolved = nil, nil
+	if s.Refused {
+		p.Unresolved = s
+	}
 	if s.Recent { // the results of the last full pass still hold
 		p.Last.Basis.Destination = s.Basis.Destination
 		if s.Missing > 0 {
@@ -194,7 +205,7 @@ func (p *progress) finish(s *pass) {
 	p.Persistent = s.Missing+s.Conflicts > 0 && p.Last.Missing+p.Last.Conflicts > 0
 	if s.Differences == (Differences{}) {
 		p.Equal, p.Unequal = s.Started, 0
-	} else if s.Replaced {
+	} else if s.Replaced && !s.Scheduled {
 		p.Unequal = 1
 	} else {
 		p.Unequal++
@@ -263,6 +274,7 @@ func (s *pass) judge(c *comparison) (send bool) {
 	case c.State == Refused && failed && v.Stored.Detail.Hold != 0: // the queue of failures knows if data is missing
 		s.Conflicts++
 	case c.State == Refused, c.State == Excluded:
+		s.Refused = s.Refused || c.State == Refused && lost && !failed
 		s.addMissing(v.ID.Time())
 	case c.State == Missing && v.Pending && !v.Replica:
 		return true // the entry that waits may carry only a change; Enqueue avoids duplicates
