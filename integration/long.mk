@@ -56,6 +56,12 @@ long/stacks: ## SEQUENCES random sequences of CloudFormation updates, failures a
 long/model: ## the model-based test across services: 300 faults, or 1,000 with FULL=1; needs only Go
 	GOGC=400 $(GO) test -tags system,long -count=1 -cpu 1 -timeout 80m -v ./integration/model -model.faults 100 -model.histories $(call size,3,10) $(ARGS)
 
+long/operator: ## random backups, restores, rollbacks, cuts and failovers of a region pair: 100 sequences, or 500 with FULL=1; needs only Go
+	GOGC=400 $(GO) test -tags system,long -count=1 -cpu 1 -timeout 80m -run TestOperatorSteps ./integration/regions -operator.sequences $(call size,100,500)
+
+long/disasters: setup/long ## destroy the primary region at 20 random moments of restic's and kopia's backups and prunes
+	$(GO) test -tags system,long -count=1 -timeout 1h -v -run TestSnapshotsUpToTheRecoveryPoint ./integration/regions -drill.disasters 20
+
 long/model-mutants: ## services with a deliberate bug each, which the model must catch
 	sh integration/model/mutants.sh
 

@@ -156,6 +156,23 @@ func BenchmarkReplicationOfSmallObjects(b *testing.B) {
 	results.report(b)
 }
 
+// BenchmarkReplicationOfOverwrites compares new keys, which are sent in parallel, with overwrites, which are ordered.
+func BenchmarkReplicationOfOverwrites(b *testing.B) {
+	const n = 4000
+	p, results := startPair(b), benchResults{}
+	source, _ := p.mirroredBuckets()
+	p.link.SetRoundTrip(benchRoundTrip)
+	for round := range benchRounds {
+		for _, unit := range []string{"new-keys/s", "overwrites/s"} {
+			started := time.Now()
+			source.putMany(fmt.Sprint(round), n, 4<<10)
+			p.awaitReplicas()
+			results.add(unit, n/time.Since(started).Seconds())
+		}
+	}
+	results.report(b)
+}
+
 // BenchmarkReplicationOfLargeObjects lets the command sync and rclone copy the same objects between the same servers.
 func BenchmarkReplicationOfLargeObjects(b *testing.B) {
 	const mebibytes = 512

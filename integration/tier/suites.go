@@ -98,6 +98,8 @@ func Suites() []Suite {
 		{"long/second-faults", 8, 0.9, 4, Random, ""},
 		{"long/faults", 7, 1.2, 4, Random, ""},
 		{"long/model", 5, 1, 3, Random, ""},
+		{"long/operator", 6, 1, 2, Random, ""},
+		{"long/disasters", 10, 1.5, 2, Random, ""},
 		{"long/model-mutants", 8, 1.5, 4, 0, ""},
 		{"long/journal", 5, 1, 2, Random, ""},
 		{"long/mirror-faults", 6, 1, 2, Random, ""},

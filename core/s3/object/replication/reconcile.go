@@ -175,8 +175,8 @@ func (p *progress) nextPass(now basis, saved, started time.Time) *pass {
 		Filled: !last.Started.IsZero() && last.Missing == 0, Scheduled: now == last.Basis,
 		Restarted: now.Destination != before, Replaced: now.Destination.Incarnation != before.Incarnation,
 	}
-	// Before the first pass, restarts go unnoticed, so assume one. A rule without a date may be from an older build, and
-	// the destination may have expired years of its replicas.
+	// Before the first pass, restarts go unnoticed, so assume one. A rule without a date may be from an older build,
+	// and the destination may have expired years of its replicas.
 	if last.Started.IsZero() && !now.Destination.Restored {
 		s.Replaced, s.Cutoff = false, cmp.Or(s.Cutoff, saved, started.Add(-compareInterval))
 	}
