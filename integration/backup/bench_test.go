@@ -18,14 +18,17 @@ import (
 
 // putMany writes new objects of a size to the bucket "bench".
 func putMany(b *testing.B, s *harness.Server, count, size int) {
-	c, prefix := &tenant.Client{Target: s.Target()}, uint64(time.Now().UnixNano())
-	testutil.MustGet(c.Do(tenant.REST("s3", "PUT", "/bench", nil)))(b)
+	const clients = 16
+	prefix := uint64(time.Now().UnixNano())
 	var all errgroup.Group
-	all.SetLimit(16)
-	for n := range count {
-		all.Go(func() error {
-			body := harness.Bytes(prefix+uint64(n), size)
-			_, err := c.Do(tenant.REST("s3", "PUT", fmt.Sprint("/bench/", prefix, "-", n), body))
+	for first := range clients {
+		c := &tenant.Client{Target: s.Target()}
+		testutil.MustGet(c.Do(tenant.REST("s3", "PUT", "/bench", nil)))(b)
+		all.Go(func() (err error) {
+			for n := first; n < count && err == nil; n += clients {
+				body := harness.Bytes(prefix+uint64(n), size)
+				_, err = c.Do(tenant.REST("s3", "PUT", fmt.Sprint("/bench/", prefix, "-", n), body))
+			}
 			return err
 		})
 	}

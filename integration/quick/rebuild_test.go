@@ -92,7 +92,7 @@ func TestMetadataIsRebuiltFromTheDataDisks(t *testing.T) {
 func testRebuild(t *testing.T, nodes []*cloudtest.Node, lost ...string) {
 	first, c := nodes[0], newClient(t, nodes[0])
 	c.must(s3("PUT", "/files", ""))
-	awaitLoad := c.writeUntilStopped()
+	awaitLoad := newClient(t, first).writeUntilStopped()
 	time.Sleep(20 * time.Second) // past the first checkpoint
 	old, alice := c.putEveryKind("old/", 0), c.createUser(allow("s3:GetObject", ""))
 	time.Sleep(32 * time.Second)
