@@ -65,7 +65,7 @@ func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairRep
 		return r, ErrWouldLose
 	case lossy:
 		// From now on this is the right store.
-		return r, errors.Join(restartJournal(ctx, dir, o.Log), dir.ForgetStarts())
+		return r, errors.Join(restartJournal(ctx, c), dir.ForgetStarts())
 	case o.AcceptLoss:
 		// Nothing was lost after all, so restore the earlier setting.
 		return r, dir.SetKeepOrphans(lostBefore)
@@ -73,8 +73,8 @@ func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairRep
 	return r, nil
 }
 
-func restartJournal(ctx context.Context, dir *datadir.Dir, log *slog.Logger) error {
-	store, err := openStore(ctx, dir.Store(), log)
+func restartJournal(ctx context.Context, c local.Config) error {
+	store, err := local.Open(c)
 	if err != nil {
 		return err
 	}

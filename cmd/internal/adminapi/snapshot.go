@@ -48,7 +48,7 @@ func (h *handler) snapshot(w http.ResponseWriter, r *http.Request) {
 	}
 	h.Logger.Info("snapshot is being read")
 	for r.Context().Err() == nil {
-		if _, err := fmt.Fprintln(w, s.Busy()); err == nil {
+		if _, err := fmt.Fprintln(w, s.Busy != nil && s.Busy()); err == nil {
 			_ = c.Flush() // a failure ends the request's context
 		}
 		controller.Sleep(r.Context(), time.Second/2)

@@ -187,7 +187,7 @@ func checkDeclaredRows(t *testing.T, s *cloud, other *resident) {
 	const rare = "scale.t elb.h elb.t elb.u stack.d stack.w stack.u stack.f stack.g " +
 		"alarm.p chunk. rm.t migration.r/ migration.b/ repair.held. clock. server.age " +
 		"closure.a closure.s region.p region.a region.w dlm.e backup.s cold.s dns.d queue.m spool.d scale.n topic.k " +
-		"ceph.p ceph.w ceph.i ceph.b replica.l " +
+		"ceph.p ceph.w ceph.i ceph.b replica.l journal. " +
 		"meter.i" // taken by the ledger at any moment
 	for _, prefix := range declared.Prefixes {
 		used := slices.ContainsFunc(slices.Collect(maps.Keys(rows)),
