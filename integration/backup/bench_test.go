@@ -64,7 +64,7 @@ func BenchmarkBackup(b *testing.B) {
 // BenchmarkJournal compares the server's CPU time for PUTs of 1 KiB with and without the metadata journal.
 func BenchmarkJournal(b *testing.B) {
 	var servers []*harness.Server
-	for _, interval := range []string{"2s", "0"} {
+	for _, interval := range []string{"15s", "0"} {
 		servers = append(servers, harness.Start(b, harness.Options{Args: []string{"--journal-interval", interval}}))
 	}
 	const puts = 5000
@@ -73,7 +73,7 @@ func BenchmarkJournal(b *testing.B) {
 			putMany(b, s, puts, 1<<10)
 		}
 	}
-	time.Sleep(3 * time.Second) // for the last round
+	time.Sleep(16 * time.Second) // for the last round
 	with, without := testutil.MustGet(servers[0].Usage())(b).CPU, testutil.MustGet(servers[1].Usage())(b).CPU
 	b.ReportMetric(float64(without.Microseconds())/float64(b.N*puts), "µs-without")
 	b.ReportMetric(float64(with)/float64(without), "ratio")

@@ -11,7 +11,6 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
-	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
 const (
@@ -29,10 +28,8 @@ type round struct {
 	began      time.Time
 	head       head
 
-	pending    peer.Message
-	compressed []byte
-	rowBytes   int // of the rows so far, except the shards' own records
-	segments   []segment
+	rowBytes int // of the rows so far, except the shards' own records
+	segments []segment
 }
 
 // write appends the changes of a snapshot and the next slice of a checkpoint, and updates r.head. If there are neither,

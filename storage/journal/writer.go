@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
 // DefaultSliceBytes is the usual Writer.SliceBytes.
@@ -31,6 +32,10 @@ type Writer struct {
 	Interval   time.Duration // between rounds; 0 deletes the journal
 	SliceBytes int           // how far a round advances a checkpoint at least
 	Logger     *slog.Logger
+
+	// The buffers of a round, which are kept while the store is busy.
+	pending    peer.Message
+	compressed []byte
 
 	located  bool  // all segments were found since this node became the coordinator
 	verified int64 // Sequence of the segment that was read last
@@ -100,6 +105,10 @@ func (w *Writer) append(ctx context.Context) (_ head, err error) {
 	}
 	if err = w.Replica.Snapshot(ctx, r.write); err == nil && len(r.segments) > 0 {
 		err = r.head.commit(ctx, w.Store, r.segments)
+	}
+	w.pending = w.pending[:0]
+	if r.rowBytes < cap(w.pending)/16 {
+		w.pending, w.compressed = nil, nil
 	}
 	if err != nil && !errors.Is(err, kv.ErrUnknownOutcome) {
 		_ = w.Pool.Delete(ctx, refsOf(r.segments)...) // the orphan scan finds what remains

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -150,26 +151,13 @@ func (st *pebbleStore) Snapshot(ctx context.Context, read func(Snapshot) error) 
 
 func (s *snapshot) Indexes() []kv.Index { return s.indexes }
 
-// span is a stored key, or the range [key, end).
-type span struct{ key, end []byte }
-
-func compareSpans(a, b span) int {
-	if c := bytes.Compare(a.key, b.key); c != 0 {
-		return c
-	}
-	return bytes.Compare(a.end, b.end)
-}
-
 func (s *snapshot) Changes(since []kv.Index, to RowWriter) error {
 	for shard, last := range s.indexes {
 		if shard >= len(since) || since[shard] > last {
 			return fmt.Errorf("%w: shard %d has another history", kv.ErrCompacted, shard)
 		}
 		for index := since[shard] + 1; index <= last; {
-			spans, next, err := s.changed(kv.Shard(shard), index)
-			for i := 0; i < len(spans) && err == nil; i++ {
-				err = s.copy(spans[i], to)
-			}
+			next, err := s.copyCommits(kv.Shard(shard), index, to)
 			if err = cmp.Or(err, s.ctx.Err()); err != nil {
 				return err
 			}
@@ -179,41 +167,46 @@ func (s *snapshot) Changes(since []kv.Index, to RowWriter) error {
 	return nil
 }
 
-// changed returns the sorted keys of some commits from index on, and the next index.
-func (s *snapshot) changed(shard kv.Shard, index kv.Index) ([]span, kv.Index, error) {
-	spans := []span{{key: fsm.RecordKey(shard)}}
-	want := appendChangeKey(nil, shard, index)
-	for ok := s.log.SeekGE(want); index <= s.indexes[shard] && len(spans) < sortedChanges; ok = s.log.Next() {
+// copyCommits copies the rows of some commits from index on, and returns the next index.
+func (s *snapshot) copyCommits(shard kv.Shard, index kv.Index, to RowWriter) (kv.Index, error) {
+	keys, want := make(map[string]bool), appendChangeKey(nil, shard, index)
+	err := s.copy(fsm.RecordKey(shard), nil, to)
+	for ok := s.log.SeekGE(want); err == nil && index <= s.indexes[shard] && len(keys) < sortedChanges; index++ {
 		want = appendChangeKey(want[:0], shard, index)
 		if !ok || !bytes.Equal(s.log.Key(), want) {
-			return nil, 0, cmp.Or(s.log.Error(), fmt.Errorf("%w: commit %d of shard %d", kv.ErrCompacted, index, shard))
+			return 0, cmp.Or(s.log.Error(), fmt.Errorf("%w: commit %d of shard %d", kv.ErrCompacted, index, shard))
 		}
-		for rest := derived.Fields(s.log.Value()); len(rest) > 0; {
-			key, end := rest.Next(), rest.Next()
-			c := span{key: fsm.AppendKey(make([]byte, 0, fsm.PrefixLen+len(key)+1), shard, key)}
-			if len(end) > 0 {
-				c.end = fsm.AppendKey(nil, shard, end)
+		for rest := derived.Fields(s.log.Value()); len(rest) > 0 && err == nil; {
+			if key, end := rest.Next(), rest.Next(); len(end) > 0 {
+				err = s.copy(fsm.AppendKey(nil, shard, key), fsm.AppendKey(nil, shard, end), to)
+			} else if !keys[string(key)] { // saves an allocation for each counter
+				keys[string(key)] = true
 			}
-			spans = append(spans, c)
 		}
-		index++
+		ok = s.log.Next()
 	}
-	slices.SortFunc(spans, compareSpans)
-	return slices.CompactFunc(spans, func(a, b span) bool { return compareSpans(a, b) == 0 }), index, s.log.Error()
+	prefix := fsm.AppendKey(make([]byte, 0, fsm.PrefixLen+kv.MaxKeyLen+1), shard, nil)
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		if err == nil {
+			err = s.copy(append(prefix, key...), nil, to)
+		}
+	}
+	return index, cmp.Or(err, s.log.Error())
 }
 
-// copy writes the current state of a span, so the order of the commits does not matter.
-func (s *snapshot) copy(c span, to RowWriter) error {
+// copy writes the current state of a stored key, or of the range [key, end). So the order of the commits does not
+// matter.
+func (s *snapshot) copy(key, end []byte, to RowWriter) error {
 	// Without a limit, each seek for a deleted key would step over all the tombstones behind it.
-	limit := c.end
+	limit := end
 	if len(limit) == 0 {
-		limit = append(c.key, 0)
+		limit = append(key, 0)
 	}
-	found := s.rows.SeekGEWithLimit(c.key, limit) == pebble.IterValid && bytes.Compare(s.rows.Key(), limit) < 0
-	if found && len(c.end) == 0 {
+	found := s.rows.SeekGEWithLimit(key, limit) == pebble.IterValid && bytes.Compare(s.rows.Key(), limit) < 0
+	if found && len(end) == 0 {
 		return s.put(to)
 	}
-	err := cmp.Or(s.rows.Error(), to.Delete(c.key, c.end))
+	err := cmp.Or(s.rows.Error(), to.Delete(key, end))
 	for found && err == nil {
 		err = s.put(to)
 		found = s.rows.NextWithLimit(limit) == pebble.IterValid && bytes.Compare(s.rows.Key(), limit) < 0
