@@ -46,7 +46,7 @@ func FlagGroups() []FlagGroup {
 		{"Monitor the server", "admin-listen admin-host log-level log-format access-log audit audit-size audit-bucket " +
 			"audit-interval pprof"},
 		{"Tune", "memory-limit cache-size inline-limit shutdown-timeout delete-grace orphan-grace " +
-			"disk-timeout scrub-interval scrub-rate repair-rate"},
+			"disk-timeout scrub-interval scrub-rate repair-rate journal-interval"},
 	}
 }
 
