@@ -15,8 +15,8 @@ const (
 		Reset Retire Revoke Schedule Stop Suspend Terminate Unassign Unlabel Unlock Unsubscribe Untag`
 	otherVerbs = `Accept Add Allocate Assign Associate Assume Authorize Bundle Complete Configure Confirm Continue Copy
 		Create Decode Decrypt Describe Detect Encrypt Enter Execute Exit Export Filter Generate Get Import Label List
-		Lock Lookup Monitor Publish Re Reboot Receive Record Register Request Restore Resume Resync Rollback Rotate Run
-		Send Sign Signal Simulate Start Subscribe Tag Test Unmonitor Upload Validate Verify`
+		Lock Lookup Monitor Publish Re Reboot Receive Record Register Replicate Request Restore Resume Resync Rollback
+		Rotate Run Send Sign Signal Simulate Start Subscribe Tag Test Unmonitor Upload Validate Verify`
 	// Actions with these verbs qualify only if their name matches remedySubject.
 	settingVerbs  = `Apply Attach Change Enable Modify Put Replace Set Update`
 	remedySubject = `(User|Group|Role|Key|Resource|Retention)Policy$|PolicyVersion|Boundary|PublicAccess|Password$|` +
