@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"slices"
 	"time"
@@ -17,12 +18,24 @@ import (
 // replaces the other. That must not revive a credential that the losing region has revoked. So the account's record
 // lists its latest revocations, the regions merge these lists, and every import applies the result.
 
-// maxRevocations limits the list of an account. The oldest entries are dropped.
+// maxRevocations limits the list of an account. The users with the most entries lose their oldest, so that a user who
+// keeps replacing a key cannot push out the entries of others.
 const maxRevocations = 500
 
-// revocations maps a fact about a credential to the Unix time in milliseconds of its last change. The time is negative
-// if the fact no longer holds, as for a key that was activated again.
-type revocations map[string]int64
+// revocations maps a fact about a credential to its last change.
+type revocations map[string]revocation
+
+type revocation struct {
+	// At is in Unix milliseconds. It is negative if the fact no longer holds, as for a key that was activated again.
+	At   int64  `json:"t"`
+	User uint32 `json:"u"` // a checksum of the user's ID
+}
+
+// factChange is a fact about a credential of a user that a batch makes true or false.
+type factChange struct {
+	userID string
+	holds  bool
+}
 
 func fact(kind, credential string) string {
 	return fmt.Sprintf("%.10x", sha256.Sum256([]byte(kind+" "+credential)))
@@ -47,10 +60,12 @@ func mergeRevocations(lists ...string) revocations {
 	for _, text := range lists {
 		var list revocations
 		_ = json.Unmarshal([]byte(text), &list) // an empty or malformed list revokes nothing
-		for name, at := range list {
-			later := cmp.Or(cmp.Compare(magnitude(at), magnitude(all[name])), cmp.Compare(at, all[name])) > 0
-			if later && len(name) <= 20 && magnitude(at) < 1<<53 {
-				all[name] = at
+		for name, r := range list {
+			old := all[name]
+			later := cmp.Or(cmp.Compare(magnitude(r.At), magnitude(old.At)), cmp.Compare(r.At, old.At),
+				cmp.Compare(r.User, old.User)) > 0
+			if later && len(name) <= 20 && magnitude(r.At) < 1<<53 {
+				all[name] = r
 			}
 		}
 	}
@@ -61,9 +76,15 @@ func (r revocations) encode() string {
 	if len(r) == 0 {
 		return ""
 	}
-	newest, kept := slices.Sorted(maps.Keys(r)), revocations{}
-	slices.SortStableFunc(newest, func(a, b string) int { return cmp.Compare(magnitude(r[b]), magnitude(r[a])) })
-	for _, name := range newest[:min(len(newest), maxRevocations)] {
+	names, kept := slices.Sorted(maps.Keys(r)), revocations{}
+	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(magnitude(r[b].At), magnitude(r[a].At)) })
+	rank, ofUser := map[string]int{}, map[uint32]int{}
+	for _, name := range names {
+		rank[name] = ofUser[r[name].User]
+		ofUser[r[name].User]++
+	}
+	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(rank[a], rank[b]) })
+	for _, name := range names[:min(len(names), maxRevocations)] {
 		kept[name] = r[name]
 	}
 	text, _ := json.Marshal(kept) // has only strings and numbers
@@ -71,12 +92,16 @@ func (r revocations) encode() string {
 }
 
 // changedFacts returns the facts that a batch makes true or false.
-func (d *directory) changedFacts(b *kv.Batch) (map[string]bool, error) {
-	facts, passwords := map[string]bool{}, map[string]int{}
+func (d *directory) changedFacts(b *kv.Batch) (map[string]factChange, error) {
+	type password struct{ fact, userID string }
+	facts, passwords := map[string]factChange{}, map[password]int{}
+	ofKey := func(k keyRecord, holds bool) factChange {
+		return factChange{valueOf[userRecord](d.lookup(Holder{KindUser, k.Account, k.User})).ID, holds}
+	}
 	for _, op := range b.Ops {
 		switch prefix, id, h := splitRow(op.Key); {
 		case prefix == rowKey && op.Kind == kv.OpDelete:
-			facts[keyDeleted(id)] = true
+			facts[keyDeleted(id)] = ofKey(d.keys[id], true)
 		case prefix == rowKey:
 			var k keyRecord
 			if err := schema.Decode(op.Value, &k); err != nil {
@@ -84,10 +109,10 @@ func (d *directory) changedFacts(b *kv.Batch) (map[string]bool, error) {
 			}
 			old, existed := d.keys[id]
 			if !existed { // the operator can choose an ID, and so reuse it
-				facts[keyDeleted(id)] = false
+				facts[keyDeleted(id)] = ofKey(k, false)
 			}
 			if !existed || old.Off != k.Off {
-				facts[keyInactive(id)] = k.Off
+				facts[keyInactive(id)] = ofKey(k, k.Off)
 			}
 		case h.Kind == KindUser:
 			var u userRecord
@@ -97,13 +122,14 @@ func (d *directory) changedFacts(b *kv.Batch) (map[string]bool, error) {
 				}
 			}
 			// Count, because renaming a user deletes one row and puts another.
-			passwords[passwordReplaced(valueOf[userRecord](d.lookup(h)))]--
-			passwords[passwordReplaced(u)]++
+			old := valueOf[userRecord](d.lookup(h))
+			passwords[password{passwordReplaced(old), old.ID}]--
+			passwords[password{passwordReplaced(u), u.ID}]++
 		}
 	}
-	for name, n := range passwords {
-		if name != "" && n != 0 {
-			facts[name] = n < 0
+	for p, n := range passwords {
+		if p.fact != "" && n != 0 {
+			facts[p.fact] = factChange{p.userID, n < 0}
 		}
 	}
 	return facts, nil
@@ -128,12 +154,12 @@ func (d *directory) planRevocations(b *kv.Batch, account string) error {
 		b.Ops = slices.Delete(b.Ops, i, i+1)
 	}
 	list := mergeRevocations(a.Revocations)
-	for name, holds := range facts {
-		at := max(time.Now().UnixMilli(), magnitude(list[name])+1)
-		if holds {
-			list[name] = at
-		} else if list[name] > 0 {
-			list[name] = -at
+	for name, change := range facts {
+		at, user := max(time.Now().UnixMilli(), magnitude(list[name].At)+1), crc32.ChecksumIEEE([]byte(change.userID))
+		if change.holds {
+			list[name] = revocation{at, user}
+		} else if list[name].At > 0 {
+			list[name] = revocation{-at, user}
 		}
 	}
 	a.Revocations = list.encode()
@@ -146,11 +172,11 @@ func (all identities) revoke(account, other string) {
 	a := all[rowAccount+account].(*accountRecord)
 	list := mergeRevocations(a.Revocations, other)
 	a.Revocations = list.encode()
-	deleted := func(id string) bool { return list[keyDeleted(id)] > 0 }
+	deleted := func(id string) bool { return list[keyDeleted(id)].At > 0 }
 	for row, r := range all {
 		switch r := r.(type) {
 		case *keyRecord:
-			r.Off = r.Off || list[keyInactive(r.ID)] > 0
+			r.Off = r.Off || list[keyInactive(r.ID)].At > 0
 			if deleted(r.ID) {
 				delete(all, row)
 			}
@@ -158,7 +184,7 @@ func (all identities) revoke(account, other string) {
 			if r.Keys = slices.DeleteFunc(r.Keys, deleted); len(r.Keys) == 0 {
 				r.Keys = nil
 			}
-			if list[passwordReplaced(*r)] > 0 {
+			if list[passwordReplaced(*r)].At > 0 {
 				r.Login = nil
 			}
 		}

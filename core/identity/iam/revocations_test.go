@@ -40,3 +40,20 @@ func TestImportRevivesOnlyWhatWasEnabledAgain(t *testing.T) {
 	replicate()
 	want(b, "enabling both again", true)
 }
+
+func TestOneUserCannotPushOutTheRevocationsOfAnother(t *testing.T) {
+	ctx, s := t.Context(), openRegion(t, 0)
+	s.sharing = func(string) Sharing { return Sharing{Exposed: true} }
+	leaked, _ := fillAccount(t, s, sharedID)
+	testutil.Must(t, s.DeleteAccessKey(ctx, leaked.ID))
+	_, key, err := s.CreateUser(ctx, "eve", CreateUserOptions{AccountID: sharedID})
+	testutil.Must(t, err)
+	for range maxRevocations + 50 {
+		testutil.Must(t, s.DeleteAccessKey(ctx, key.ID))
+		key = testutil.MustGet(s.CreateAccessKey(ctx, sharedID, "eve", "", Secret{}))(t)
+	}
+	list := mergeRevocations(testutil.MustGet(s.Revocations(sharedID))(t))
+	if kept := list[keyDeleted(leaked.ID)].At > 0; !kept || len(list) != maxRevocations {
+		t.Errorf("the list has %d entries, and ann's key: %v; want %d and true", len(list), kept, maxRevocations)
+	}
+}
