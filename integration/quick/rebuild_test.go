@@ -137,7 +137,7 @@ func testRebuild(t *testing.T, nodes []*cloudtest.Node, lost ...string) {
 	alice.must(s3("GET", "/files/old/copy", ""))
 	alice.wantError(s3("PUT", "/files/denied", ""), "AccessDenied")
 	wantUnconfirmed(t, first, "a rebuild", true)
-	c.wantSalvaged(recent)
+	newClient(t, first).wantSalvaged(recent)
 }
 
 // wantSalvaged checks that garbage collection spares the large ones among some lost objects.
