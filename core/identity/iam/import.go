@@ -50,7 +50,7 @@ const opImport = "iam.ImportAccount"
 
 // beginImport returns the function that writes the audit record of an import.
 func beginImport(ctx context.Context, account string) func(changed int) {
-	who := Principal{AccountID: account, UserID: account, ARN: "arn:aws:iam::" + account + ":root", Root: true}
+	who := AccountRoot(account)
 	audited := BeginServiceCall(ctx, &who, "iam:ImportAccount")
 	return func(changed int) {
 		if changed > 0 {

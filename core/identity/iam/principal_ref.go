@@ -21,6 +21,11 @@ type PrincipalRef struct {
 	Session   string `json:",omitempty"` // the session's policies and tags, which also restrict background work
 }
 
+// AccountRoot returns the principal for work that the server does on behalf of a whole account.
+func AccountRoot(account string) Principal {
+	return Principal{AccountID: account, UserID: account, ARN: "arn:aws:iam::" + account + ":root", Root: true}
+}
+
 // Ref returns a reference to the principal.
 func (p *Principal) Ref() PrincipalRef {
 	ref := PrincipalRef{AccountID: p.AccountID, UserName: p.UserName, UserID: p.UserID, RoleName: p.RoleName}

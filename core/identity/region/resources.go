@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -208,7 +209,7 @@ func (s *Service) receive(ctx context.Context, r Resource, theirs *exchange) (*e
 		own.Refusal = s.cfg.Name + ": " + explain(refusal)
 	}
 	return own, s.changeLink(ctx, r, func(l *linkRecord) error {
-		l.Synced, l.Problem = "", printable(cmp.Or(own.Refusal, theirs.Refusal))
+		l.Synced, l.Problem = "", printable(strings.TrimSpace(own.Refusal+" "+theirs.Refusal))
 		if own.Version == theirs.Version {
 			l.Synced = own.Version
 		}
@@ -217,9 +218,7 @@ func (s *Service) receive(ctx context.Context, r Resource, theirs *exchange) (*e
 }
 
 func (s *Service) audit(ctx context.Context, r Resource, action string) {
-	who := iam.Principal{
-		AccountID: r.Account, UserID: r.Account, ARN: "arn:aws:iam::" + r.Account + ":root", Root: true,
-	}
+	who := iam.AccountRoot(r.Account)
 	s.BeginCall(ctx, &who, r.Service+":"+action).End(map[string]any{"Name": r.Name}, nil, nil)
 }
 

@@ -32,7 +32,7 @@ func (svc *Service) Key(ctx context.Context, account, id string) (kms.Key, error
 }
 
 // useKey returns a key if the caller may use it for a version. who is nil for replication, which was authorized when it
-// was set up.
+// was set up. Another account can still withdraw its key by changing the key policy.
 func (svc *Service) useKey(
 	ctx context.Context, who *iam.Principal, s *Secret, id, version, action string,
 ) (kms.Key, kms.Use, error) {
@@ -46,7 +46,10 @@ func (svc *Service) useKey(
 		return key, use, Refuse(InvalidRequest, "You can't access a secret from a different AWS account if you "+
 			"encrypt the secret with the default KMS service key.")
 	}
-	if who != nil {
+	if who == nil && key.Account != s.Account {
+		use.Principal = new(iam.AccountRoot(s.Account))
+	}
+	if use.Principal != nil {
 		if err := key.AuthorizeService(ctx, svc.IAM.Authorize, use); err != nil {
 			return key, use, err
 		}
@@ -119,6 +122,11 @@ func (svc *Service) SetKey(ctx context.Context, tx table.Tx, who iam.Principal, 
 	for _, action := range []string{"kms:GenerateDataKey", "kms:Decrypt"} {
 		if _, _, err := svc.useKey(ctx, &who, s, id, validationID, action); err != nil {
 			return keyError(encryptionFailure, err)
+		}
+	}
+	if svc.IsReplica(s) { // later versions arrive under the new key, without anyone having to know their values
+		if err := svc.mayDecrypt(ctx, who, s); err != nil {
+			return err
 		}
 	}
 	s.KeyID = id
