@@ -165,9 +165,13 @@ func TestUnrelatedBucketsMergeOnlyByARule(t *testing.T) {
 		s.replicateBuckets()
 		s.awaitLosses("bucket files .*different bucket")
 		b.wantError(s3("GET", "/files?policy", ""), "NoSuchBucketPolicy")
-		a.must(s3("PUT", "/files?replication", "<ReplicationConfiguration><Role>"+
+		putRule := s3("PUT", "/files?replication", "<ReplicationConfiguration><Role>"+
 			a.createRole("Service", "s3.amazonaws.com", "s3:*")+
-			"</Role><Rule><Status>Enabled</Status><Prefix/><Destination><Bucket>arn:aws:s3:::files</Bucket></Destination></Rule></ReplicationConfiguration>"))
+			"</Role><Rule><Status>Enabled</Status><Prefix/><Destination><Bucket>arn:aws:s3:::files</Bucket></Destination></Rule></ReplicationConfiguration>")
+		a.createUser(allow("*", `"StringNotEquals":{"aws:RequestedRegion":"site-b"}`)).must(putRule)
+		s.awaitLosses("bucket files .*author lacks s3:Put")
+		b.wantError(s3("GET", "/files?policy", ""), "NoSuchBucketPolicy")
+		a.must(putRule)
 		b.await(s3("GET", "/files?policy", ""), "Effect", "Deny")
 
 		a.must(s3("PUT", "/files?encryption",
@@ -363,5 +367,29 @@ func TestRebuiltRegionGetsItsResourcesBack(t *testing.T) {
 		b.await(onKey("DescribeKey", id), "MultiRegionKeyType", "PRIMARY")
 		b.must(api("kms:ReplicateKey", `{"KeyId":%q,"ReplicaRegion":"site-a"}`, id))
 		a.want(decrypt, "Plaintext", "dGVh")
+	})
+}
+
+func TestSecretReplicationHonorsKeyPolicies(t *testing.T) {
+	withSites(t, func(s sites, a, b *client) {
+		get, describe := api("secretsmanager:GetSecretValue", secretID), api("secretsmanager:DescribeSecret", secretID)
+		account := b.node.CreateAccount("lender")
+		lender := &client{b.node.ClientOf(account), s.t, b.node}
+		policy := func(accounts ...string) string {
+			return `{"Statement":{"Effect":"Allow","Action":"kms:*","Resource":"*","Principal":{"AWS":["` +
+				strings.Join(accounts, `","`) + `"]}}}`
+		}
+		key := lender.must(api("kms:CreateKey", `{"Policy":%q}`, policy(account.ID, s.account))).Text("Arn")
+		a.must(newSecret("one", `,"AddReplicaRegions":[{"Region":"site-b","KmsKeyId":"`+key+`"}]`))
+		b.await(get, "SecretString", "one")
+
+		alice := a.createUser(allow("secretsmanager:*", "")).Target
+		b.withKeys(alice.Access, alice.Secret, "").awaitError(
+			api("secretsmanager:UpdateSecret", `{"SecretId":"db","KmsKeyId":"alias/aws/secretsmanager"}`),
+			"Access to KMS is not allowed")
+
+		lender.must(api("kms:PutKeyPolicy", `{"KeyId":%q,"PolicyName":"default","Policy":%q}`, key, policy(account.ID)))
+		a.must(putSecret("two"))
+		a.await(describe, "Status", "Failed")
 	})
 }

@@ -148,7 +148,8 @@ func TestHostileRegionCannotDestroyOrHideLockedData(t *testing.T) {
 			now := region.Stamp(0).Next()
 			return h.tamper("s3", bucket, document{
 				"Changed": map[int]region.Stamp{setting: now, versioning: now, lock: now},
-				"Docs":    map[int][]byte{setting: []byte(text)}, "Versioning": 0, "Lock": document{}, "Adopts": true,
+				"Docs":    map[int][]byte{setting: []byte(text)}, "Versioning": 0, "Lock": document{},
+				"AdoptedBy": rootOf(account.ID).Principal,
 			})
 		}
 		for _, setting := range []int{policy, cors, link, 99} {

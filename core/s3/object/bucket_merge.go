@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/region"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
@@ -39,12 +40,12 @@ func (s bucketReplicas) merge(ctx context.Context, account, name string, from re
 	} else if b == nil {
 		return s.create(ctx, account, name, from.Link, theirs)
 	}
-	// Merging two unrelated buckets could publish the objects of one under the policy of the other.
 	link := cmp.Or(b.settings.link, new(bucketLink))
 	adopt := link.ID != from.Link
-	if adopt && (!theirs.Adopts || link.Joined || s.regions.IsHome(account) || b.MFADelete == MFADeleteEnabled ||
-		b.Lock.Enabled && !theirs.Lock.Enabled) {
-		return errs.New(errs.Exists, "", "The account has a different bucket with this name.")
+	if adopt {
+		if err := s.authorizeAdoption(ctx, b, link, theirs); err != nil {
+			return err
+		}
 	}
 	// A default retention beyond this region's quota must not hold back a new policy.
 	refusal := s.changeState(ctx, b, func(b *bucket, p *rows.BucketState) error {
@@ -61,6 +62,33 @@ func (s bucketReplicas) merge(ctx context.Context, account, name string, from re
 		return nil
 	})
 	return cmp.Or(err, refusal)
+}
+
+// authorizeAdoption checks that the peer's settings may replace those of an unrelated bucket. That can publish or
+// expire the bucket's objects, so the author of the peer's rule needs the permission to change each setting here.
+func (s bucketReplicas) authorizeAdoption(ctx context.Context, b *bucket, link *bucketLink, theirs *bucketCopy) error {
+	const conflict = "The account has a different bucket with this name"
+	account, author := b.Owner.AccountID, theirs.AdoptedBy
+	if author == nil || author.AccountID != account || link.Joined || s.regions.IsHome(account) ||
+		b.MFADelete == MFADeleteEnabled || b.Lock.Enabled && !theirs.Lock.Enabled {
+		return errs.New(errs.Exists, "", conflict+".")
+	}
+	who, err := s.regions.Caller(ctx, account, iam.Author{Principal: *author})
+	if err != nil {
+		return err
+	}
+	actions := []string{actPutVersioning, actPutEncryption, actPutLockConfig, actPutBucketTagging}
+	for _, k := range replicatedConfigs {
+		actions = append(actions, k.rule().put)
+	}
+	for _, action := range actions {
+		if err := s.access.allow(ctx, &who, action, b, ""); errs.KindOf(err) == errs.Denied {
+			return errs.New(errs.Exists, "", conflict+", for which the rule's author lacks %s.", action)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // parseCopy validates the peer's document. A setting that cannot be parsed would make the bucket unreadable.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/region"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
@@ -42,8 +43,8 @@ type bucketCopy struct {
 	Lock       LockConfig
 	Encryption BucketEncryption
 	Account    accountBlock
-	// Adopts is set if the owner has a rule that makes the peer's bucket of the same name a replica of this one.
-	Adopts bool
+	// AdoptedBy is the author of a rule that makes the peer's bucket of the same name a replica of this one, or nil.
+	AdoptedBy *iam.PrincipalRef
 }
 
 func (s bucketReplicas) Names(ctx context.Context, account string) ([]string, error) {
@@ -109,9 +110,11 @@ func (s bucketReplicas) copyOf(ctx context.Context, b *bucket, l *bucketLink) (r
 	c := bucketCopy{
 		Changed: l.Changed, Docs: map[BucketConfig][]byte{}, Tags: b.Tags, Versioning: b.Versioning,
 		MFADelete: b.MFADelete, Lock: b.Lock, Encryption: b.Encryption,
-		Adopts: slices.ContainsFunc(b.peerRules(), func(r bucketconfig.ReplicationRule) bool {
-			return !r.Automatic && r.Destination() == b.Name
-		}),
+	}
+	if slices.ContainsFunc(b.peerRules(), func(r bucketconfig.ReplicationRule) bool {
+		return !r.Automatic && r.Destination() == b.Name
+	}) {
+		c.AdoptedBy = b.settings.replicate.RequestedBy
 	}
 	for _, k := range replicatedConfigs {
 		c.Docs[k] = b.settings.docs[k]
