@@ -113,8 +113,8 @@ def test_encryption():
     for wrong in {}, {"a": "bc"}, {"ab": "c", "d": ""}:
         fails("InvalidCiphertextException", kms.decrypt, CiphertextBlob=blob, EncryptionContext=wrong)
     for i in range(len(blob)):
-        changed = blob[:i] + bytes([blob[i] ^ 1]) + blob[i + 1:]
-        fails(DENIED if 1 <= i <= 16 else "InvalidCiphertextException", kms.decrypt, CiphertextBlob=changed, EncryptionContext=context)
+        changed = blob[:i] + bytes([blob[i] ^ 1]) + blob[i + 1:]  # the first 17 bytes name the key and its kind
+        fails(DENIED if i <= 16 else "InvalidCiphertextException", kms.decrypt, CiphertextBlob=changed, EncryptionContext=context)
         fails("InvalidCiphertextException" if i else INVALID, kms.decrypt, CiphertextBlob=blob[:i], EncryptionContext=context)
     fails("IncorrectKeyException", kms.decrypt, CiphertextBlob=blob, EncryptionContext=context, KeyId=other)
     fails(INVALID, kms.encrypt, KeyId=k, Plaintext=bytes(4097))
