@@ -95,6 +95,7 @@ func (r *round) add(deleted bool, key, value []byte) error {
 func (r *round) flush(base int64) error {
 	h := &r.head
 	h.Sequence++
+	//lint:ignore SA1019 the Raft log uses S2 too
 	r.compressed = s2.Encode(r.compressed, r.pending)
 	s, err := writeSegment(r.ctx, r.Pool, r.masterKeys[len(r.masterKeys)-1], header{
 		Format: format, Shards: uint16(r.Replica.Shards()), Sequence: h.Sequence, Previous: h.Last, Base: base,
