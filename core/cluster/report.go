@@ -47,6 +47,7 @@ func (s *Service) report() report {
 		r.Unconfirmed = err.Error()
 	}
 	r.HeldOrphans, r.UncheckedObjects = c.OrphansHeld.Load(), c.UncheckedObjects.Load()
+	r.KeylessObjects = c.KeylessObjects.Load()
 	r.Copies = health.Copies(s.node.store.Copies())
 	r.Symptoms = s.cfg.Monitor.symptoms()
 	if s.cfg.Index != nil {
@@ -132,7 +133,7 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo, orde
 				if m.Restricted { // a restricted node is not trusted to report on data safety
 					r.counts, r.Repair, r.Copies, r.Unreachable = counts{}, repair.Status{}, health.Copies{}, nil
 					r.Unrepairable, r.LostBodies, r.DifferingShards, r.Index = 0, 0, 0, index.Status{}
-					r.UncheckedObjects = 0
+					r.UncheckedObjects, r.KeylessObjects = 0, 0
 				}
 				mu.Lock()
 				all[m.ID] = r

@@ -31,6 +31,7 @@ type Counters struct {
 	OrphansChecked   atomic.Int64
 	OrphansRemoved   atomic.Int64
 	LostObjects      atomic.Int64 // objects with lost data in the whole region; set by the owner of the records
+	KeylessObjects   atomic.Int64 // likewise, objects whose encryption key no longer exists
 	UncheckedObjects atomic.Int64 // likewise, objects whose remote tier did not respond to the last scrub
 	OrphansHeld      atomic.Int64 // blobs that wait for Repairer.ReleaseOrphans now
 	CompactRuns      atomic.Int64

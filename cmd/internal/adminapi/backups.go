@@ -52,6 +52,16 @@ func (h *handler) restoreBucket(r *http.Request) (any, error) {
 	return h.Backups.RestoreBucket(r.Context(), in)
 }
 
+func (h *handler) restoreKey(r *http.Request) (any, error) {
+	var body backups.RestoreKeyInput
+	if err := readJSON(r, &body); err != nil {
+		return nil, err
+	}
+	in := body // as in restoreBucket
+	in.From = takeSecrets(&body.From)
+	return h.Backups.RestoreKey(r.Context(), in)
+}
+
 // PutBackupSchedule sets the server's backup schedule.
 func (c *Client) PutBackupSchedule(ctx context.Context, s BackupSchedule) error {
 	return c.call(ctx, http.MethodPut, "backups/schedule", s, nil)
@@ -70,4 +80,9 @@ func (c *Client) RecordBackup(ctx context.Context, b backups.Backup) error {
 // RestoreBucket restores a bucket's missing objects from a backup, and waits for completion.
 func (c *Client) RestoreBucket(ctx context.Context, in backups.RestoreInput) (r backups.Restored, err error) {
 	return r, c.call(ctx, http.MethodPost, "backups/restores", in, &r)
+}
+
+// RestoreKey restores a deleted KMS key from a backup, or only describes it.
+func (c *Client) RestoreKey(ctx context.Context, in backups.RestoreKeyInput) (r backups.RestoredKey, err error) {
+	return r, c.call(ctx, http.MethodPost, "backups/key-restores", in, &r)
 }

@@ -161,6 +161,7 @@ func Routes() []Route {
 		route("DeleteBackupSchedule", "DELETE backups/schedule", SocketOnly, h.deleteBackupSchedule),
 		route("RecordBackup", "PUT backups/last", SocketOnly, h.recordBackup),
 		route("RestoreBucket", "POST backups/restores", SocketOnly, h.restoreBucket),
+		route("RestoreKey", "POST backups/key-restores", SocketOnly, h.restoreKey),
 		route("SalvageObjects", "POST salvage", SocketOnly, h.salvage),
 		route("MapStorageClass", "PUT cold/classes/{class}", SocketOnly, h.mapClass),
 		route("ForgetBackups", "DELETE cold/backups?place", SocketOnly, h.forgetBackups),

@@ -226,7 +226,7 @@ node.key elsewhere: a restored server cannot start without it.`,
 		return nil
 	}
 	c.AddCommand(p.backupList(), p.backupVerify(), p.backupPrune(), p.backupSchedule(), p.backupUnschedule(),
-		p.backupRestoreBucket())
+		p.backupRestoreBucket(), p.backupRestoreKey())
 	return c
 }
 

@@ -222,9 +222,11 @@ func (s *Server) startScrubber(ctx context.Context) error {
 	scrubber, paired := s.s3.objects.Scrubber, delivery.Peer{Service: s.identity.regions}
 	err := scrubber.Connect(ctx, object.ScrubConfig{
 		Interval: s.cfg.ScrubInterval, Backups: s.storage.backups.EachScheduled, Peer: paired,
-		Report: func(lost, unchecked int64) {
-			s.storage.repairer.Counters().LostObjects.Store(lost)
-			s.storage.repairer.Counters().UncheckedObjects.Store(unchecked)
+		Report: func(n object.LossCounts) {
+			c := s.storage.repairer.Counters()
+			c.LostObjects.Store(n.Lost)
+			c.KeylessObjects.Store(n.Keyless)
+			c.UncheckedObjects.Store(n.Unchecked)
 		},
 	})
 	if err != nil {

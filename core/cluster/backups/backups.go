@@ -1,4 +1,5 @@
-// Package backups runs scheduled backups, records the last successful one, and restores buckets into a running server.
+// Package backups runs scheduled backups, records the last successful one, and restores buckets and KMS keys into a
+// running server.
 //
 // # Guarantees
 //
@@ -22,6 +23,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/core/resource/table"
@@ -40,6 +42,7 @@ import (
 type Config struct {
 	Store         kv.Store
 	Sealer        *iam.Sealer
+	Keys          *kms.Service
 	Objects       *object.Service
 	Snapshots     *recovery.Snapshotter
 	DataDir       string

@@ -5,8 +5,6 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/s3/object"
-	"github.com/aureole-cloud/aureole/storage/backup"
-	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
 // EachScheduled implements object.Backups for the backups at the schedule's destination, newest first. It skips those
@@ -16,31 +14,15 @@ func (s *Service) EachScheduled(ctx context.Context, use func(object.SavedBlobs)
 	if err != nil || st.Schedule == nil {
 		return err
 	}
-	from, err := s.destinationOf(st)
+	from, err := s.openSource(ctx, Destination{})
 	if err != nil {
 		return err
 	}
-	t, err := from.target(s.cfg.Network)
-	if err != nil {
-		return err
-	}
-	repo, err := backup.Unlock(ctx, t, from.Passphrase)
-	if err != nil {
-		return err
-	}
-	all, err := repo.List(ctx)
-	if err != nil {
-		return err
-	}
-	masterKeys, err := s.cfg.Snapshots.SyncKeys(ctx)
-	if err != nil {
-		return err
-	}
-	for _, l := range slices.Backward(all) {
-		if l.Err == nil && recovery.SignedWith(l.Manifest, masterKeys) &&
-			!use(selection{repo.NewSelection(l.Manifest, nil)}) {
+	all, err := from.own(ctx)
+	for _, m := range slices.Backward(all) {
+		if !use(selection{from.repo.NewSelection(m, nil)}) {
 			break
 		}
 	}
-	return nil
+	return err
 }

@@ -35,24 +35,22 @@ func (s *Service) RestoreBucket(ctx context.Context, in RestoreInput) (res Resto
 			systembucket.Name)
 	}
 	if !s.restoring.TryLock() {
-		return res, errs.New(errs.Conflict, "", "another bucket is being restored")
+		return res, errRestoring()
 	}
 	defer s.restoring.Unlock()
-	if in.From.Location == "" {
-		st, err := load(ctx, s.cfg.Store)
-		if err != nil {
-			return res, err
-		}
-		if in.From, err = s.destinationOf(st); err != nil {
-			return res, err
-		}
+	from, err := s.openSource(ctx, in.From)
+	if err != nil {
+		return res, err
 	}
-	repo, m, err := s.find(ctx, in.From, in.ID)
+	m, err := from.repo.Find(ctx, in.ID)
+	if err == nil {
+		err = from.authenticate(ctx, m)
+	}
 	if err != nil {
 		return res, refused(err)
 	}
 	res.ID = m.ID()
-	err = recovery.Browse(ctx, repo, m, s.cfg.Snapshots.Dir(), s.cfg.Logger,
+	err = recovery.Browse(ctx, from.repo, m, s.cfg.Snapshots.Dir(), s.cfg.Logger,
 		func(store kv.Store, blobs *backup.Selection) (err error) {
 			res.Recovered, err = s.cfg.Objects.Recover(ctx, store, selection{blobs}, in.RecoverInput)
 			return err
@@ -60,30 +58,61 @@ func (s *Service) RestoreBucket(ctx context.Context, in RestoreInput) (res Resto
 	return res, err
 }
 
-// find opens a backup and verifies that this server made it. Another server's backup is rejected, because the keys for
-// its encrypted objects are unknown.
-func (s *Service) find(ctx context.Context, from Destination, id string) (*backup.Repository, *backup.Manifest, error) {
+func errRestoring() error {
+	return errs.New(errs.Conflict, "", "another bucket or key is being restored")
+}
+
+// source is a backup destination that is open for reading.
+type source struct {
+	Destination
+	repo       *backup.Repository
+	masterKeys [][]byte
+}
+
+// openSource opens a destination, or the schedule's if from has no location.
+func (s *Service) openSource(ctx context.Context, from Destination) (*source, error) {
+	if from.Location == "" {
+		st, err := load(ctx, s.cfg.Store)
+		if err != nil {
+			return nil, err
+		}
+		if from, err = s.destinationOf(st); err != nil {
+			return nil, err
+		}
+	}
 	t, err := from.target(s.cfg.Network)
 	if err != nil {
-		return nil, nil, err
+		return nil, refused(err)
 	}
 	repo, err := backup.Unlock(ctx, t, from.Passphrase)
 	if err != nil {
-		return nil, nil, err
-	}
-	m, err := repo.Find(ctx, id)
-	if err != nil {
-		return nil, nil, err
+		return nil, refused(err)
 	}
 	masterKeys, err := s.cfg.Snapshots.SyncKeys(ctx)
-	switch {
-	case err != nil:
-	case !recovery.SignedWith(m, masterKeys):
-		err = fmt.Errorf("%s is not signed by this server; restore the whole backup with aureole restore", m.ID())
-	case from.Passphrase != "":
-		err = recovery.Authenticate(ctx, repo, m, recovery.Secrets{Passphrase: from.Passphrase})
+	return &source{from, repo, masterKeys}, err
+}
+
+// own returns the backups that this server has signed, oldest first.
+func (s *source) own(ctx context.Context) (own []*backup.Manifest, _ error) {
+	all, err := s.repo.List(ctx)
+	for _, l := range all {
+		if l.Err == nil && recovery.SignedWith(l.Manifest, s.masterKeys) {
+			own = append(own, l.Manifest)
+		}
 	}
-	return repo, m, err
+	return own, err
+}
+
+// authenticate verifies that this server has made a backup. Another server's backup is rejected, because the keys for
+// its encrypted objects are unknown.
+func (s *source) authenticate(ctx context.Context, m *backup.Manifest) error {
+	switch {
+	case !recovery.SignedWith(m, s.masterKeys):
+		return fmt.Errorf("%s is not signed by this server; restore the whole backup with aureole restore", m.ID())
+	case s.Passphrase != "":
+		return recovery.Authenticate(ctx, s.repo, m, recovery.Secrets{Passphrase: s.Passphrase})
+	}
+	return nil
 }
 
 // selection converts errors about a corrupt backup to the error kind that object.SavedBlobs requires.

@@ -89,6 +89,7 @@ type Report struct {
 
 	// These count the objects of the whole region.
 	LostBodies       int64 `json:"lostBodies,omitempty"`
+	KeylessObjects   int64 `json:"keylessObjects,omitempty"`   // their KMS key no longer exists
 	UncheckedObjects int64 `json:"uncheckedObjects,omitempty"` // their remote tier did not respond to the last scrub
 
 	// Results of the node's last scrub.
@@ -302,7 +303,7 @@ func (a *assessment) process() {
 
 // scrubs reports what the last scrub of each node has found.
 func (a *assessment) scrubs() {
-	var lost, unchecked int64
+	var lost, keyless, unchecked int64
 	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
 		r, scrub := a.Reports[id], "aureole admin scrub"
 		if a.Roster != nil {
@@ -313,6 +314,7 @@ func (a *assessment) scrubs() {
 				"the replicas of %d shards differ", r.DifferingShards)
 		}
 		lost, unchecked = max(lost, r.LostBodies), max(unchecked, r.UncheckedObjects)
+		keyless = max(keyless, r.KeylessObjects)
 		if r.Unrepairable > 0 {
 			a.add(KindLoss, "to find and repair their objects, run "+scrub,
 				"%d blob replicas are corrupt, and no device has a healthy copy", r.Unrepairable)
@@ -321,11 +323,17 @@ func (a *assessment) scrubs() {
 	// After a repair, the counts of the other nodes may lag. A compute-only node has none of its own.
 	isSelf := func(n membership.NodeInfo) bool { return n.ID == a.Self }
 	if a.Roster != nil && slices.ContainsFunc(a.Roster.StorageNodes(), isSelf) {
-		lost, unchecked = a.Reports[a.Self].LostBodies, a.Reports[a.Self].UncheckedObjects
+		own := a.Reports[a.Self]
+		lost, keyless, unchecked = own.LostBodies, own.KeylessObjects, own.UncheckedObjects
 	}
 	if lost > 0 {
 		a.add(KindLoss, "aureole admin losses lists them; repair them with aureole backup restore-bucket, "+
 			"or give them up with aureole admin dismiss-losses", "%d objects are missing their data", lost)
+	}
+	if keyless > 0 {
+		a.add(KindLoss, "aureole admin losses names the keys; restore them with aureole backup restore-key, "+
+			"or give the objects up with aureole admin dismiss-losses",
+			"%d objects are encrypted with a KMS key that no longer exists", keyless)
 	}
 	if unchecked > 0 {
 		a.add(KindLoss, "check the tier's bucket and credentials, then run aureole admin scrub",

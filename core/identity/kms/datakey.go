@@ -127,13 +127,18 @@ func (s *Service) Open(ctx context.Context, id string, sealed, context []byte) (
 	if err != nil {
 		return DataKey{}, err
 	}
+	return k.open(sealed, context)
+}
+
+// open decrypts a data key, whatever the state of k.
+func (k *key) open(sealed, context []byte) (DataKey, error) {
 	if len(sealed) < sealedHead || sealed[0] != sealedFormat {
 		return DataKey{}, errs.Wrap("kms.Open", errs.Corrupt, ErrDataKey)
 	}
 	version := int(binary.BigEndian.Uint16(sealed[1:]))
 	if version < 1 || version > len(k.materials) {
 		return DataKey{}, errs.Wrap("kms.Open", errs.Corrupt,
-			fmt.Errorf("%w: version %d of key %s", ErrDataKey, version, id))
+			fmt.Errorf("%w: version %d of key %s", ErrDataKey, version, k.id))
 	}
 	data, err := openData(k.materials[version-1], sealed[sealedHead:], context)
 	return data, errs.Wrap("kms.Open", errs.Corrupt, err)

@@ -225,8 +225,8 @@ func (s *Service) makeManaged(ctx context.Context, account, id, alias string) (*
 
 // create stores a new key. It returns kv.ErrConditionFailed if the id or the alias exists.
 func (s *Service) create(ctx context.Context, id string, rec keyRecord, alias string, material []byte) (*key, error) {
-	rec.Created = time.Now().Unix()
-	if material != nil { // a replica key comes with its materials
+	rec.Created = cmp.Or(rec.Created, time.Now().Unix())
+	if material != nil { // a replica key or a restored key comes with its materials
 		rec.Materials = []materialRecord{s.sealMaterial(id, 1, material)}
 	}
 	var b kv.Batch

@@ -42,8 +42,14 @@ type ScrubConfig struct {
 	Interval time.Duration // between periodic checks of all records; 0 disables them
 	Backups  Backups
 	Peer     RepairPeer
-	// Report receives the region's numbers of undismissed losses, and of objects in unreachable remote tiers.
-	Report func(lost, unchecked int64)
+	Report   func(LossCounts)
+}
+
+// LossCounts are numbers of objects in the whole region. They omit dismissed losses.
+type LossCounts struct {
+	Lost      int64 // their data is lost
+	Keyless   int64 `json:",omitempty"` // their data exists, but their KMS key does not
+	Unchecked int64 // their remote tier did not respond to the last check of all records
 }
 
 // Backups calls use for one backup after another, until use returns false.
@@ -72,7 +78,7 @@ func (r *ScrubResult) list(l Loss) {
 func newScrubber(s *Service, cfg *Config) *Scrubber {
 	s.bodies.failedReads = make(chan bloblease.Read, 256)
 	return &Scrubber{
-		cfg:     ScrubConfig{Report: func(_, _ int64) {}},
+		cfg:     ScrubConfig{Report: func(LossCounts) {}},
 		objects: s, kv: s.kv, log: cfg.Logger, metrics: cfg.Controllers,
 		repairing: make(chan struct{}, 1), wake: make(chan struct{}, 1), failedReads: s.bodies.failedReads,
 	}
@@ -93,7 +99,8 @@ func (s *Scrubber) Scrub(ctx context.Context) (res ScrubResult, _ error) {
 	return res, err
 }
 
-// probe checks one blob. An error for which isLoss is false means that the blob's state is unknown.
+// probe checks one blob or data key. An error that neither isLoss nor lostKey recognizes means that its state is
+// unknown.
 type probe func(collector.Reference) error
 
 func isLoss(err error) bool {
@@ -105,6 +112,8 @@ func (s *Scrubber) newProbe(ctx context.Context, deep bool) probe {
 	tiers := s.objects.Cold.NewChecker()
 	return func(r collector.Reference) error {
 		switch {
+		case r.DataKey != nil:
+			return s.objects.keyring.checkDataKey(ctx, r.DataKey)
 		case r.Ref == blobref.Ref{}:
 			return collector.ErrRowLost
 		case r.Cold.IsZero():
@@ -125,10 +134,12 @@ func (p probe) localOnly(r collector.Reference) error {
 // check stores the losses that a probe finds in a scope.
 func (s *Scrubber) check(ctx context.Context, in *collector.Scope, p probe, res *ScrubResult) error {
 	return s.objects.Collector.FindMissing(ctx, in, func(r collector.Reference) error {
-		res.Blobs++
+		if r.DataKey == nil {
+			res.Blobs++
+		}
 		return p(r)
 	}, func(r collector.Reference, why error) error {
-		if isLoss(why) {
+		if isLoss(why) || lostKey(why) != "" {
 			return s.recordLoss(ctx, r, why)
 		}
 		res.Unreachable++

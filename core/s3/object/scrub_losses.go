@@ -25,6 +25,9 @@ type Loss struct {
 	Upload     string `json:"uploadId,omitempty"`
 	Annotation string `json:"annotation,omitempty"`
 
+	// KMSKey is the ARN of the version's KMS key, if that key is all that is lost.
+	KMSKey string `json:"kmsKey,omitempty"`
+
 	Found     time.Time `json:"found"`
 	Tried     time.Time `json:"lastRepairAttempt,omitzero"`
 	Reason    string    `json:"reason"` // why the last read or repair has failed
@@ -36,7 +39,7 @@ type Loss struct {
 func lossOf(r collector.Reference, why error) Loss {
 	return Loss{
 		Bucket: r.Bucket, Key: r.Key, Version: r.Version, Upload: r.Upload, Annotation: r.Annotation,
-		Found: time.Now().UTC(), Reason: lossReason(why),
+		Found: time.Now().UTC(), Reason: lossReason(why), KMSKey: lostKey(why),
 	}
 }
 
@@ -115,7 +118,10 @@ func putJSON(b *kv.Batch, key []byte, record any) {
 
 func (s *Scrubber) recordLoss(ctx context.Context, r collector.Reference, why error) error {
 	return s.updateLoss(ctx, r.Item, func(l *Loss) {
-		if l.Found.IsZero() {
+		switch keyless := lostKey(why) != ""; {
+		case keyless && l.Found.IsZero():
+			*l = lossOf(r, why)
+		case !keyless && (l.Found.IsZero() || l.KMSKey != ""):
 			*l = lossOf(r, why)
 			s.log.Error("an object's data is missing", "bucket", r.Bucket, "key", r.Key, "version", r.Version,
 				"upload", r.Upload, "annotation", r.Annotation, "err", why)
@@ -169,6 +175,7 @@ func (s *Scrubber) eachLoss(ctx context.Context, in *collector.Scope, fn func(st
 // Losses is a list of known losses.
 type Losses struct {
 	Lost      int64  `json:"lost"`
+	Keyless   int64  `json:"keyless"` // the part of Lost that lacks only its KMS key
 	Dismissed int64  `json:"dismissed"`
 	Objects   []Loss `json:"objects"` // up to maxListedLosses, the dismissed ones last
 }
@@ -176,10 +183,13 @@ type Losses struct {
 // Losses returns the known losses.
 func (s *Scrubber) Losses(ctx context.Context) (Losses, error) {
 	var open, dismissed ScrubResult
+	var keyless int64
 	err := s.eachLoss(ctx, nil, func(l storedLoss) error {
 		group := &open
 		if l.Dismissed {
 			group = &dismissed
+		} else if l.KMSKey != "" {
+			keyless++
 		}
 		group.Lost++
 		group.list(l.Loss)
@@ -188,7 +198,7 @@ func (s *Scrubber) Losses(ctx context.Context) (Losses, error) {
 	for _, l := range dismissed.Missing {
 		open.list(l)
 	}
-	return Losses{open.Lost, dismissed.Lost, append([]Loss{}, open.Missing...)}, err
+	return Losses{open.Lost, keyless, dismissed.Lost, append([]Loss{}, open.Missing...)}, err
 }
 
 // Dismiss removes the known losses of a bucket from the status, and returns their number. Repair attempts continue.
@@ -271,13 +281,12 @@ func (s *Scrubber) attribute(ctx context.Context, shard kv.Shard, corrupt map[bl
 const summaryRow = "s3.scrub"
 
 type scrubSummary struct {
-	Lost int64 // undismissed losses
+	LossCounts
 
 	// These describe the last check of all records.
 	Checked    time.Time
 	Devices    []blobref.DeviceID
-	Incomplete bool  // some data was unreachable
-	Unchecked  int64 // objects in unreachable remote tiers
+	Incomplete bool // some data was unreachable
 }
 
 func (s *Scrubber) summary(ctx context.Context) (sum scrubSummary, revision kv.Index, err error) {
@@ -290,7 +299,7 @@ func (s *Scrubber) report(ctx context.Context) error {
 	defer s.reporting.Unlock()
 	sum, _, err := s.summary(ctx)
 	if err == nil {
-		s.cfg.Report(sum.Lost, sum.Unchecked)
+		s.cfg.Report(sum.LossCounts)
 	}
 	return err
 }
@@ -306,10 +315,10 @@ func (s *Scrubber) updateSummary(ctx context.Context, change func(*scrubSummary)
 			return err
 		}
 		all, err := s.Losses(ctx)
-		if err != nil || change == nil && sum.Lost == 0 && all.Lost == 0 {
+		if err != nil || change == nil && sum.Lost+sum.Keyless == 0 && all.Lost == 0 {
 			return err
 		}
-		sum.Lost = all.Lost
+		sum.Lost, sum.Keyless = all.Lost-all.Keyless, all.Keyless
 		if change != nil {
 			change(&sum)
 		}

@@ -28,6 +28,7 @@ type repairJob struct {
 	exists   bool
 	lost     []collector.Reference // blobs that are still to be repaired
 	unknown  error                 // why some other blob could not be checked
+	keyLost  error                 // see keyLostError
 	failures error
 }
 
@@ -92,9 +93,15 @@ func (s *Scrubber) examine(ctx context.Context, l storedLoss, read probe) (*repa
 	all, err := s.objects.Collector.Blobs(ctx, l.item)
 	job := &repairJob{storedLoss: l, exists: len(all) > 0}
 	for _, r := range all {
-		if why := read(r); isLoss(why) && !errors.Is(why, collector.ErrRowLost) {
+		if l.KMSKey != "" && r.DataKey == nil {
+			continue
+		}
+		switch why := read(r); {
+		case lostKey(why) != "":
+			job.keyLost = why
+		case isLoss(why) && !errors.Is(why, collector.ErrRowLost):
 			job.lost = append(job.lost, r)
-		} else if why != nil {
+		case why != nil:
 			job.unknown = why
 		}
 	}
@@ -218,24 +225,35 @@ func (s *Scrubber) restoreTiered(ctx context.Context, job *repairJob, from blobS
 
 // finish stores the outcome of a job.
 func (s *Scrubber) finish(ctx context.Context, job *repairJob, res *ScrubResult) error {
-	if len(job.lost) == 0 && job.unknown == nil {
+	intact := len(job.lost) == 0 && job.unknown == nil
+	if intact && job.keyLost == nil {
 		if job.exists {
 			res.Repaired++
 			s.log.Info("an object's data is readable again", "bucket", job.Bucket, "key", job.Key,
 				"version", job.Version)
 		}
-		return s.updateLoss(ctx, job.item, func(l *Loss) { *l = Loss{} })
+		return s.updateExamined(ctx, job, func(l *Loss) { *l = Loss{} })
 	}
 	job.Tried = time.Now().UTC()
+	key := job.KMSKey
+	if intact {
+		key, job.failures = lostKey(job.keyLost), job.keyLost
+	}
 	job.Reason = lossReason(cmp.Or(job.unknown, job.failures,
 		errors.New("there is neither a scheduled backup nor a copy in a paired region")))
 	if !job.Dismissed {
 		res.Lost++
 		res.list(job.Loss)
 	}
+	return s.updateExamined(ctx, job, func(l *Loss) { l.Tried, l.Reason, l.KMSKey = job.Tried, job.Reason, key })
+}
+
+// updateExamined changes the loss of a job, unless it is gone, or a job that has checked only the key is overtaken by a
+// loss of data.
+func (s *Scrubber) updateExamined(ctx context.Context, job *repairJob, change func(*Loss)) error {
 	return s.updateLoss(ctx, job.item, func(l *Loss) {
-		if !l.Found.IsZero() {
-			l.Tried, l.Reason = job.Tried, job.Reason
+		if !l.Found.IsZero() && (job.KMSKey == "" || l.KMSKey != "") {
+			change(l)
 		}
 	})
 }

@@ -59,7 +59,7 @@ func (w *world) saveBlobs() blobBackup {
 // loseAndScrub deletes all blobs, and checks that the scrub writes only blobs that are exact and not orphaned.
 func (w *world) loseAndScrub(original blobBackup, cfg object.ScrubConfig, wantLost int64) {
 	w.t.Helper()
-	cfg.Report = func(_, _ int64) {}
+	cfg.Report = func(object.LossCounts) {}
 	testutil.Must(w.t, w.Scrubber.Connect(ctx, cfg))
 	testutil.Must(w.t, w.pool.Delete(ctx, slices.Collect(maps.Keys(original))...))
 	res, now := testutil.MustGet(w.Scrubber.Scrub(ctx))(w.t), w.saveBlobs()

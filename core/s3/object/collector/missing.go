@@ -58,8 +58,8 @@ func (c *Collector) Shards(s *Scope) []kv.Shard {
 }
 
 // FindMissing checks the records of versions, annotations and parts of uploads against their data, while the server
-// is running. probe returns an error if a blob cannot be read. found is called once for each item that lacks some of
-// its data, with the first error.
+// is running. probe returns an error if a blob or a data key cannot be read. found is called once for each item that
+// lacks some of its data, with the first error.
 func (c *Collector) FindMissing(
 	ctx context.Context, in *Scope, probe func(Reference) error, found func(Reference, error) error,
 ) error {
@@ -70,7 +70,7 @@ func (c *Collector) FindMissing(
 				return nil
 			}
 			why := ErrRowLost
-			if r.Ref != (blobref.Ref{}) {
+			if r.Ref != (blobref.Ref{}) || r.DataKey != nil {
 				why = probe(r)
 			}
 			if why == nil || ctx.Err() != nil {
@@ -78,7 +78,7 @@ func (c *Collector) FindMissing(
 			}
 			// The object may have been deleted or moved since its row was read, and its blobs collected.
 			now, err := c.Blobs(ctx, r.Item)
-			if !slices.ContainsFunc(now, func(n Reference) bool { return n.Ref == r.Ref && n.Cold == r.Cold }) {
+			if !slices.ContainsFunc(now, r.same) {
 				return err
 			}
 			last = r.Item
@@ -91,8 +91,8 @@ func (c *Collector) FindMissing(
 	return nil
 }
 
-// eachReference calls fn for the references in a shard. A reference without a blob stands for a lost row. The shard is
-// read in chunks, each from a new View, and no View is open while fn runs.
+// eachReference calls fn for the references in a shard. One with neither a blob nor a data key stands for a lost row.
+// The shard is read in chunks, each from a new View, and no View is open while fn runs.
 func (c *Collector) eachReference(ctx context.Context, shard kv.Shard, in *Scope, fn func(Reference) error) error {
 	const chunkReferences = 4096
 	var chunk []Reference

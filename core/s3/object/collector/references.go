@@ -1,11 +1,13 @@
 package collector
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/blobref"
@@ -31,6 +33,25 @@ type Reference struct {
 	Ref   blobref.Ref    // zero if the row with the item's inline data or blob list is lost
 	Owner rows.BackRef   // a back reference by which garbage collection finds the record
 	Cold  rows.VersionID // ID of the copy in a remote tier; zero if the blob is local
+
+	// DataKey is set instead of Ref for the reference from a version to its KMS key. References omits those.
+	DataKey *DataKey
+}
+
+// DataKey is a version's data key, as a KMS key has sealed it. The fields are those of rows.Detail.
+type DataKey struct {
+	Method  uint8
+	KMSKey  string // ARN
+	Context string
+	Sealed  []byte
+}
+
+// same reports whether two references of an item refer to the same thing.
+func (r *Reference) same(other Reference) bool {
+	if r.DataKey == nil || other.DataKey == nil {
+		return r.DataKey == other.DataKey && r.Ref == other.Ref && r.Cold == other.Cold
+	}
+	return bytes.Equal(r.DataKey.Sealed, other.DataKey.Sealed)
 }
 
 // References calls fn for every blob that versions, their annotations and parts of uploads refer to in a snapshot of an
@@ -53,7 +74,7 @@ type references struct {
 	names map[rows.BucketID]string
 
 	// lost is called for a record that lacks the row with its data or with the list of its blobs. If lost is nil,
-	// inline and tiered objects are skipped, and a missing list is an error.
+	// inline objects, tiered objects and data keys are skipped, and a missing list is an error.
 	lost func(Reference) error
 }
 
@@ -143,7 +164,10 @@ func (w *references) record(bucket rows.BucketID, key string, value []byte) erro
 	if !r.Is(rows.FlagNull) {
 		at.Version = r.PublicID()
 	}
-	if err := w.orLost(at, w.body(at, &r)); err != nil || r.Detail.Annotations == nil {
+	if err := w.orLost(at, w.body(at, &r)); err != nil {
+		return err
+	}
+	if err := w.dataKey(at, &r.Detail); err != nil || r.Detail.Annotations == nil {
 		return err
 	}
 	prefix := r.AnnotationRow(bucket, key, "")
@@ -151,6 +175,16 @@ func (w *references) record(bucket rows.BucketID, key string, value []byte) erro
 		at.Annotation = string(row[len(prefix):])
 		return w.orLost(at, w.annotation(at, &r, value))
 	})
+}
+
+// dataKey reports the KMS key of a version. It comes after the blobs, so that a lost key cannot hide lost data.
+func (w *references) dataKey(at Reference, d *rows.Detail) error {
+	if w.lost == nil || d.EncID == "" {
+		return nil
+	}
+	// The reference outlives the row that d was decoded from.
+	at.DataKey = &DataKey{d.Enc, strings.Clone(d.EncID), strings.Clone(d.EncContext), bytes.Clone(d.EncKey)}
+	return w.fn(at)
 }
 
 // orLost passes a missing row to w.lost, and returns any other error.
