@@ -18,11 +18,11 @@ import (
 // storedObjects maps "KEY?versionId=ID" to the version's data.
 type storedObjects map[string]string
 
-// putEveryKind writes objects that are plain, encrypted, multipart and copied.
-func putEveryKind(c *client, bucket string) storedObjects {
+// putEveryKind writes objects that are plain, encrypted, multipart and copied. common has names and values of headers.
+func putEveryKind(c *client, bucket string, common ...string) storedObjects {
 	write := func(method, path, body string, headers ...string) tenant.Body {
 		call := s3(method, bucket+path, body)
-		for pair := range slices.Chunk(headers, 2) {
+		for pair := range slices.Chunk(slices.Concat(headers, common), 2) {
 			call = call.With(pair[0], pair[1])
 		}
 		return c.must(call)

@@ -7,7 +7,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
@@ -24,7 +23,8 @@ const (
 
 // disk is a device that a backup reads.
 type disk struct {
-	blobpool.Device
+	Source
+	local    bool
 	reading  lock.Mutex // concurrent readers would make it seek
 	assigned int64      // bytes of its complete batches
 	filling  *batch
@@ -77,8 +77,8 @@ func (b *bodies) planBatches() (all []*batch) {
 
 // byPreference puts local disks first, then data fragments, and then the disks with the least work.
 func byPreference(x, y found) int {
-	if local := blobpool.IsLocal(x.dev.Device); local != blobpool.IsLocal(y.dev.Device) {
-		if local {
+	if x.dev.local != y.dev.local {
+		if x.dev.local {
 			return -1
 		}
 		return 1

@@ -22,13 +22,36 @@ const windowBlobs = 1 << 17
 //
 // The index is in the order of the partitions, but the blobs are read in disk order, one window at a time.
 func (w *Writer) AddBodies(devices []blobpool.Device, partitions int) error {
-	b := bodies{w: w}
+	b := bodies{w: w, index: &w.m.Index, lost: w.lost}
 	for _, d := range devices {
-		b.disks = append(b.disks, &disk{Device: d})
+		b.disks = append(b.disks, &disk{Source: device{d}, local: blobpool.IsLocal(d)})
 	}
 	if w.prev != nil {
 		b.old.repo, b.old.chunks = w.repo, w.prev.Index
 	}
+	err := b.add(partitions)
+	w.m.Blobs, w.m.Bytes = w.m.Blobs+b.blobs, w.m.Bytes+b.bytes
+	return err
+}
+
+// AddTiered adds the blobs that are in remote tiers, and returns those that could not be read. They get an index of
+// their own, because [Repository.RestoreBodies] must not write them to the devices: no record refers to them there.
+// Each source is read by one goroutine at a time.
+func (w *Writer) AddTiered(sources []Source, partitions int) (lost map[blobref.ID]error, _ error) {
+	b := bodies{w: w, index: &w.m.Tiered, lost: make(map[blobref.ID]error)}
+	for _, s := range sources {
+		b.disks = append(b.disks, &disk{Source: s})
+	}
+	b.old.repo, b.old.chunks = w.repo, w.prevTiered
+	err := b.add(partitions)
+	w.m.TieredBytes, w.m.Bytes = b.bytes, w.m.Bytes+b.bytes
+	return b.lost, err
+}
+
+// SetOmitted records how many bytes of tiered data the backup refers to, but does not contain.
+func (w *Writer) SetOmitted(bytes int64) { w.m.OmittedBytes = bytes }
+
+func (b *bodies) add(partitions int) error {
 	// Small partitions are listed together, because each listing of a device on another node costs an RPC.
 	for p, span := 0, 1; p < partitions; {
 		before, end := len(b.window), min(p+span, partitions)
@@ -48,17 +71,21 @@ func (w *Writer) AddBodies(devices []blobpool.Device, partitions int) error {
 	if err := b.flushChunk(); err != nil {
 		return err
 	}
-	return context.Cause(w.ctx)
+	return context.Cause(b.w.ctx)
 }
 
 // Lost returns the reason why a blob was left out, or nil if it was not.
 func (w *Writer) Lost(id blobref.ID) error { return w.lost[id] }
 
-// bodies is the state of AddBodies.
+// bodies is the state of AddBodies or AddTiered.
 type bodies struct {
 	w     *Writer
 	disks []*disk
 	codec erasure.Codec
+
+	index        *[]Hash // in the manifest
+	lost         map[blobref.ID]error
+	blobs, bytes int64 // in the index
 
 	old  cursor // the index of the previous backup
 	last *Entry // the current entry of old
@@ -151,11 +178,11 @@ func (b *bodies) flushWindow() error {
 	}
 	for _, l := range b.window {
 		if l.lost != nil {
-			b.w.lost[l.Ref.ID] = l.lost
+			b.lost[l.Ref.ID] = l.lost
 			continue
 		}
-		b.w.m.Blobs++
-		b.w.m.Bytes += l.Ref.Size
+		b.blobs++
+		b.bytes += l.Ref.Size
 		b.chunk = append(b.chunk, l.Entry)
 		// Chunk boundaries depend on blob IDs, so unchanged index chunks are reused by the next backup.
 		if endsChunk(l.Ref.ID) {
@@ -173,6 +200,6 @@ func (b *bodies) flushChunk() error {
 		return nil
 	}
 	h, err := b.w.put(encodeChunk(b.chunk), func() {})
-	b.w.m.Index, b.chunk = append(b.w.m.Index, h), nil
+	*b.index, b.chunk = append(*b.index, h), nil
 	return err
 }

@@ -20,7 +20,7 @@ func (r *Repository) eachPiece(ctx context.Context, m *Manifest, fn func(h Hash,
 	for _, h := range m.Keys.Pieces {
 		fn(h, 0)
 	}
-	for _, h := range m.Index {
+	for _, h := range m.allChunks() {
 		fn(h, 0)
 		entries, err := r.chunk(ctx, h)
 		if err != nil {

@@ -15,7 +15,7 @@ import (
 
 // formatVersion is the format that this binary writes. It grows by one with every change that older releases could not
 // read.
-const formatVersion = 10
+const formatVersion = 11
 
 // timeFormat begins the name of a manifest, so that names sort by time.
 const timeFormat = "20060102T150405.000Z"
@@ -37,12 +37,16 @@ type Manifest struct {
 	Source  string   `json:"source"`
 	Files   []File   `json:"files"`             // files of the metadata store
 	Index   []Hash   `json:"index"`             // chunks of the index of blobs, in order
+	Tiered  []Hash   `json:"tiered,omitempty"`  // likewise, for the blobs that are in remote tiers
 	Keys    Keys     `json:"keys"`              // the keys of the server
 	Missing []string `json:"missing,omitempty"` // objects whose data could not be read
 
 	Blobs    int64 `json:"blobs"`
 	Bytes    int64 `json:"bytes"`    // total size of the metadata store's files and the blobs
 	NewBytes int64 `json:"newBytes"` // the part of Bytes that no earlier backup had
+
+	TieredBytes  int64 `json:"tieredBytes,omitempty"`  // the part of Bytes that is from remote tiers
+	OmittedBytes int64 `json:"omittedBytes,omitempty"` // data in remote tiers that the backup refers to, but lacks
 
 	id         string
 	signed     []byte // see signedPrefix
@@ -60,7 +64,10 @@ type File struct {
 // ID returns the ID of the backup: its time and the beginning of its hash.
 func (m *Manifest) ID() string { return m.id }
 
-// Complete reports whether the backup has every blob that its records refer to.
+// allChunks returns the chunks of both indexes.
+func (m *Manifest) allChunks() []Hash { return slices.Concat(m.Index, m.Tiered) }
+
+// Complete reports whether the backup has every blob that it was meant to include.
 func (m *Manifest) Complete() bool { return len(m.Missing) == 0 }
 
 // manifestName returns the file name for a manifest with the given content.

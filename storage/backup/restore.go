@@ -62,7 +62,7 @@ const (
 	restorePieces  = 8  // pieces kept in memory
 )
 
-// RestoreBodies calls write for every blob of a backup, concurrently and in no particular order.
+// RestoreBodies calls write for every blob of a backup that was on a device, concurrently and in no particular order.
 func (r *Repository) RestoreBodies(ctx context.Context, m *Manifest, write func(context.Context, *Blob) error) error {
 	c := cursor{repo: r, chunks: m.Index}
 	cache := pieceCache{repo: r, pieces: make(map[Hash]*cachedPiece)}

@@ -39,7 +39,7 @@ func (s *Selection) Select(ctx context.Context, refs []blobref.Ref) error {
 		s.entries[ref.ID] = nil
 	}
 	var small []*Entry
-	for c := (cursor{repo: s.cache.repo, chunks: s.manifest.Index}); len(refs) > 0; {
+	for c := (cursor{repo: s.cache.repo, chunks: s.manifest.allChunks()}); len(refs) > 0; {
 		e, err := c.next(ctx)
 		if err != nil {
 			return err

@@ -6,10 +6,25 @@ import (
 	"io"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/erasure"
 )
+
+// Source provides blobs to a backup. Its methods are those of a blobpool.Device.
+type Source interface {
+	Each(ctx context.Context, from, to blobref.Partition, fn func(blob.Info) error) error
+	Stat(ctx context.Context, ref blobref.Ref) (blob.Info, error)
+	ReadRange(ctx context.Context, ref blobref.Ref, w io.Writer, off, n int64) error
+}
+
+// device is the Source of a device.
+type device struct{ blobpool.Device }
+
+func (d device) ReadRange(ctx context.Context, ref blobref.Ref, w io.Writer, off, n int64) error {
+	return blobpool.ReadRange(ctx, d.Device, ref, w, off, n)
+}
 
 // found is a replica or a fragment, and the device that has it.
 type found struct {
@@ -19,7 +34,7 @@ type found struct {
 }
 
 func (f found) read(ctx context.Context, w io.Writer, off, n int64) error {
-	return blobpool.ReadRange(ctx, f.dev.Device, f.ref, w, off, n)
+	return f.dev.ReadRange(ctx, f.ref, w, off, n)
 }
 
 // ownerOf returns the back reference of a blob from the first header that can be read.

@@ -54,6 +54,8 @@ type Writer struct {
 	held   context.Context // canceled when the lock of the repository is lost
 	ctx    context.Context // canceled with held, and when a piece cannot be written
 
+	prevTiered []Hash // the tiered index of the newest trusted backup that has one
+
 	uploads  *errgroup.Group
 	claiming sync.Mutex
 	buffers  sync.Pool
@@ -89,6 +91,9 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 		}
 		if l.Err == nil && (o.Trusted == nil || o.Trusted(l.Manifest)) {
 			w.prev = l.Manifest
+			if w.prev.Tiered != nil {
+				w.prevTiered = w.prev.Tiered
+			}
 		}
 	}
 	// SSTable names are unique only within one metadata store.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -36,6 +37,10 @@ type Options struct {
 	// References calls visit for every blob that a row in a view of an index shard refers to. name identifies the
 	// object to which the blob belongs.
 	References func(ctx context.Context, view kv.View, visit func(ref blobref.Ref, name string) error) error
+	// TieredBlobs is like References, for the blobs that are in remote tiers. It may be nil.
+	TieredBlobs func(ctx context.Context, view kv.View, visit func(TieredBlob) error) error
+	// ReadTiered writes all of a tiered blob to w, or fails. If it is nil, the backup omits tiered data.
+	ReadTiered func(ctx context.Context, locator []byte, w io.Writer) error
 }
 
 // ErrOtherPassphrase means that an earlier backup, whose ID follows in the message, was sealed with another passphrase.
@@ -103,11 +108,11 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 	if err := w.AddBodies(devices, s.Partitions); err != nil {
 		return nil, err
 	}
-	missing, err := missing(ctx, s.Store, devices, w, o)
+	lacking, err := followReferences(ctx, s, devices, w, o)
 	if err != nil {
 		return nil, err
 	}
-	return w.Finish(missing)
+	return w.Finish(lacking)
 }
 
 // checkFile returns an error if a table of the metadata store is damaged. A backup with a damaged table would be
@@ -119,45 +124,65 @@ func checkFile(ctx context.Context, path string) error {
 	return pebbledb.CheckTable(ctx, path)
 }
 
-// missing returns the names of objects whose data is not in the backup. It opens the snapshot's store, which must have
-// been copied before.
-func missing(
-	ctx context.Context, dir string, devices []blobpool.Device, w *backup.Writer, o Options,
+// missing lists the objects whose data is not in a backup.
+type missing struct {
+	names []string
+	more  int
+}
+
+func (m *missing) add(name string) {
+	switch {
+	// This is another blob of the object that was just listed.
+	case len(m.names) > 0 && m.names[len(m.names)-1] == name:
+	case len(m.names) < maxMissing:
+		m.names = append(m.names, name)
+	default:
+		m.more++
+	}
+}
+
+func (m *missing) list() []string {
+	if m.more > 0 {
+		return append(m.names, fmt.Sprintf("and %d more", m.more))
+	}
+	return m.names
+}
+
+// followReferences adds the tiered data, and returns the names of objects whose data is not in the backup. It opens the
+// snapshot's store, which must have been copied before.
+func followReferences(
+	ctx context.Context, s *Snapshot, devices []blobpool.Device, w *backup.Writer, o Options,
 ) (names []string, err error) {
-	store, err := openStore(ctx, dir, o.Log)
+	store, err := openStore(ctx, s.Store, o.Log)
 	if err != nil {
 		return nil, fmt.Errorf("cannot open the copy of the metadata store: %w", err)
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	more := 0
+	var lacking missing
 	look := func(ref blobref.Ref, name string) error {
 		for _, d := range devices {
 			if found, err := d.Find(ctx, ref); err == nil && len(found) > 0 && w.Lost(ref.ID) == nil {
 				return nil
 			}
 		}
-		switch {
-		// This is another blob of the object that was just listed.
-		case len(names) > 0 && names[len(names)-1] == name:
-		case len(names) < maxMissing:
-			names = append(names, name)
-		default:
-			more++
-		}
+		lacking.add(name)
 		return ctx.Err()
 	}
-	// Shard 0, the control shard, has no objects.
-	for shard := 1; shard < store.Shards(); shard++ {
-		view, err := store.View(ctx, kv.Shard(shard))
-		if err != nil {
-			return nil, err
-		}
-		if err := errors.Join(o.References(ctx, view, look), view.Close()); err != nil {
-			return nil, err
+	if err := eachShard(ctx, store, func(view kv.View) error { return o.References(ctx, view, look) }); err != nil {
+		return nil, err
+	}
+	if o.TieredBlobs != nil {
+		err = addTiered(ctx, store, w, s.Partitions, o, &lacking)
+	}
+	return lacking.list(), err
+}
+
+// eachShard calls read with a view of each index shard.
+func eachShard(ctx context.Context, store kv.Store, read func(kv.View) error) error {
+	for _, shard := range kv.IndexShards(store) {
+		if err := kv.Read(ctx, store, shard, read); err != nil {
+			return err
 		}
 	}
-	if more > 0 {
-		names = append(names, fmt.Sprintf("and %d more", more))
-	}
-	return names, nil
+	return nil
 }

@@ -44,6 +44,9 @@ type RestoreOptions struct {
 	Log        *slog.Logger
 	// Prepare changes the restored store before a server can start on it. It may be nil.
 	Prepare func(context.Context, kv.Store) error
+	// RecallTiered moves the tiered versions to the restored devices, and returns how many it has left in their tiers
+	// because the backup lacks their data. If it is nil, all of them stay in their tiers.
+	RecallTiered func(context.Context, Restored) (left int64, _ error)
 }
 
 // Restore restores a backup to new data directories.
@@ -51,6 +54,9 @@ func Restore(ctx context.Context, repo *backup.Repository, m *backup.Manifest, o
 	if !m.Complete() && !o.Incomplete {
 		return fmt.Errorf("%w: it has no data for %s; --incomplete restores the rest", ErrIncomplete,
 			strings.Join(m.Missing[:min(len(m.Missing), 5)], ", "))
+	}
+	if o.RecallTiered != nil && m.OmittedBytes > 0 && !o.Incomplete {
+		return fmt.Errorf("%w: it was made without --include-tiered", ErrIncomplete)
 	}
 	var manifest datadir.Manifest
 	if err := json.Unmarshal(m.Server, &manifest); err != nil || manifest.ID == "" {
@@ -144,7 +150,7 @@ func restoreDevices(
 		}
 	}
 	pool := manager.Pool()
-	return repo.RestoreBodies(ctx, m, func(ctx context.Context, b *backup.Blob) error {
+	err = repo.RestoreBodies(ctx, m, func(ctx context.Context, b *backup.Blob) error {
 		w, err := pool.CreateAs(ctx, b.Ref, b.Owner)
 		if err != nil {
 			return err
@@ -157,6 +163,10 @@ func restoreDevices(
 		}
 		return w.Commit(ctx)
 	})
+	if err != nil || o.RecallTiered == nil {
+		return err
+	}
+	return recallTiered(ctx, repo, m, store, pool, o)
 }
 
 // replaceDevices adds a device for each directory to the ring and removes the old devices, in one step.

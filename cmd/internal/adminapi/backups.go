@@ -2,9 +2,14 @@ package adminapi
 
 import (
 	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
 	"net/http"
 
 	"github.com/aureole-cloud/aureole/core/cluster/backups"
+	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
 // BackupSchedule is the body of PutBackupSchedule.
@@ -60,6 +65,51 @@ func (h *handler) restoreKey(r *http.Request) (any, error) {
 	in := body // as in restoreBucket
 	in.From = takeSecrets(&body.From)
 	return h.Backups.RestoreKey(r.Context(), in)
+}
+
+// tieredBlob responds with a blob from a remote tier.
+func (h *handler) tieredBlob(w http.ResponseWriter, r *http.Request) {
+	locator, _ := hex.DecodeString(r.URL.Query().Get("locator")) // ReadTiered refuses a malformed one
+	body := &startedWriter{Writer: w}
+	switch err := h.Backups.ReadTiered(r.Context(), locator, body); {
+	case err == nil:
+	case body.started:
+		h.Logger.Error("cannot read tiered data for a backup", "err", err)
+		panic(http.ErrAbortHandler) // so that the client cannot take a part of the blob for all of it
+	case errors.Is(err, recovery.ErrTierUnavailable):
+		writeError(w, http.StatusServiceUnavailable, message(err))
+	default:
+		h.fail(w, r, err)
+	}
+}
+
+// startedWriter notes whether a response has begun.
+type startedWriter struct {
+	io.Writer
+	started bool
+}
+
+func (s *startedWriter) Write(p []byte) (int, error) {
+	s.started = true
+	return s.Writer.Write(p)
+}
+
+// ReadTiered implements recovery.Options.ReadTiered.
+func (c *Client) ReadTiered(ctx context.Context, locator []byte, w io.Writer) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet,
+		c.base+"backups/tiered?locator="+hex.EncodeToString(locator), nil)
+	if err != nil {
+		return err
+	}
+	resp, err := c.send(req)
+	if refusal, ok := errors.AsType[*Error](err); ok && refusal.Status == http.StatusServiceUnavailable {
+		return fmt.Errorf("%w: %w", recovery.ErrTierUnavailable, err)
+	} else if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	_, err = io.Copy(w, resp.Body)
+	return err
 }
 
 // PutBackupSchedule sets the server's backup schedule.

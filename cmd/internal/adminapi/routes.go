@@ -157,6 +157,11 @@ func Routes() []Route {
 		route("WarmImage", "PUT images/{id}/warm?type", SocketOnly, h.warmImage),
 		stream("AddImage", "images", h.addImage),
 		stream("CreateBackupSnapshot", "snapshots", h.snapshot),
+		// This is a GET, so that the audit log has an event for the snapshot and not one for each blob.
+		{
+			Action: "GetTieredBlob", Method: http.MethodGet, Path: "backups/tiered", Reach: SocketOnly,
+			stream: h.tieredBlob,
+		},
 		route("PutBackupSchedule", "PUT backups/schedule", SocketOnly, h.putBackupSchedule),
 		route("DeleteBackupSchedule", "DELETE backups/schedule", SocketOnly, h.deleteBackupSchedule),
 		route("RecordBackup", "PUT backups/last", SocketOnly, h.recordBackup),

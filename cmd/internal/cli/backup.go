@@ -30,6 +30,8 @@ const passphraseEnv = "AUREOLE_BACKUP_PASSPHRASE"
 // autoRate chooses a rate that leaves the server enough of the disk's throughput.
 const autoRate = "auto"
 
+const includeTieredUsage = "also copy the object data that is in remote tiers"
+
 // destinationFlags are the flags for accessing a backup destination, shared by all backup commands.
 type destinationFlags struct {
 	endpoint   string
@@ -134,7 +136,7 @@ func (f *destinationFlags) perSecond() (int64, error) {
 func (p *program) backup() *cobra.Command {
 	var f destinationFlags
 	var keys string
-	var newPassphrase, encrypt bool
+	var newPassphrase, encrypt, includeTiered bool
 	c := &cobra.Command{
 		Use:   "backup DIRECTORY|s3://BUCKET/PREFIX",
 		Short: "Back up a running or stopped server",
@@ -161,6 +163,7 @@ node.key elsewhere: a restored server cannot start without it.`,
 		"allow a different passphrase; earlier backups keep theirs")
 	c.Flags().BoolVar(&encrypt, "encrypt", false,
 		"encrypt all data at the destination with the passphrase; cannot be turned off later")
+	c.Flags().BoolVar(&includeTiered, "include-tiered", false, includeTieredUsage)
 	c.MarkFlagsMutuallyExclusive("encrypt", "new-passphrase")
 	c.MarkFlagsMutuallyExclusive("encrypt", "keys")
 	c.RunE = func(c *cobra.Command, a []string) error {
@@ -191,6 +194,12 @@ node.key elsewhere: a restored server cannot start without it.`,
 		}
 		if s.Stopped {
 			o.References = backups.ReferencesOfStopped
+		} else if includeTiered && err == nil {
+			var cl *adminapi.Client
+			if cl, err = p.socketClient(c); err == nil {
+				defer cl.Close()
+				o.ReadTiered = cl.ReadTiered
+			}
 		}
 		var repo *backup.Repository
 		if err == nil {
@@ -215,9 +224,12 @@ node.key elsewhere: a restored server cannot start without it.`,
 		}
 		fmt.Fprintf(p.out, "%s: %d blobs, %s, of which %s are new; keys: %s\n", m.ID(), m.Blobs, bytesText(m.Bytes),
 			bytesText(m.NewBytes), m.Keys.Method)
+		if m.OmittedBytes > 0 && !includeTiered {
+			fmt.Fprintf(p.out, "It lacks the %s in remote tiers; see --include-tiered.\n", bytesText(m.OmittedBytes))
+		}
 		if !m.Complete() {
 			return fmt.Errorf(
-				"the backup was saved without the data of these objects, which no device could read: %s (%s)",
+				"the backup was saved without the data of these objects, which could not be read: %s (%s)",
 				someOf(m.Missing), strings.Join(append(s.Down, "see aureole admin scrub"), "; "))
 		}
 		if !s.Stopped {
@@ -235,9 +247,9 @@ func (p *program) recordBackup(
 	c *cobra.Command, repo *backup.Repository, m *backup.Manifest, place backups.Destination,
 ) {
 	err := p.onSocket(c, func(ctx context.Context, cl *adminapi.Client) error {
-		return cl.RecordBackup(ctx, backups.Backup{
-			ID: m.ID(), Time: m.Created, Destination: place.String(), OldestEpoch: backups.OldestEpoch(ctx, repo),
-		})
+		b := backups.Describe(m, place)
+		b.OldestEpoch = backups.OldestEpoch(ctx, repo)
+		return cl.RecordBackup(ctx, b)
 	})
 	if err != nil {
 		fmt.Fprintf(p.err, "warning: aureole status will not show this backup: %v\n", err)
@@ -247,7 +259,7 @@ func (p *program) recordBackup(
 func (p *program) backupOptions(c *cobra.Command, f *destinationFlags, keys string) (o recovery.Options, err error) {
 	o = recovery.Options{
 		Keys: keys, Log: p.quiet(), BinaryVersion: buildinfo.Read().Version, References: backups.References,
-		Network: p.network,
+		Network: p.network, TieredBlobs: backups.TieredBlobs,
 	}
 	if o.DataDir, _, err = p.dataDir(c); err != nil {
 		return o, err
@@ -357,6 +369,8 @@ type listedBackup struct {
 	NewBytes int64     `json:"newBytes"`
 	Keys     string    `json:"keys"`
 	State    string    `json:"state"`
+
+	OmittedBytes int64 `json:"omittedBytes,omitempty"` // in remote tiers
 }
 
 func listed(all []backup.Listed) []listedBackup {
@@ -367,6 +381,9 @@ func listed(all []backup.Listed) []listedBackup {
 			b.Time, b.Bodies, b.Bytes, b.NewBytes, b.Keys = m.Created, m.Blobs, m.Bytes, m.NewBytes, m.Keys.Method
 			if !m.Complete() {
 				b.State = fmt.Sprintf("incomplete: %d objects are missing their data", len(m.Missing))
+			}
+			if b.OmittedBytes = m.OmittedBytes; b.OmittedBytes > 0 {
+				b.State += ", without " + bytesText(m.OmittedBytes) + " in remote tiers"
 			}
 		} else {
 			b.State = l.Err.Error()

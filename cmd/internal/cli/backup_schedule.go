@@ -71,6 +71,7 @@ stores AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY that way.`,
 	c.Flags().IntVar(&s.Keep, "keep", 14, "`number` of most recent complete backups to keep")
 	c.Flags().DurationVar(&s.VerifyEvery, "verify-every", 7*24*time.Hour,
 		"`time` between full verifications of the backups")
+	c.Flags().BoolVar(&s.IncludeTiered, "include-tiered", false, includeTieredUsage)
 	c.RunE = func(c *cobra.Command, a []string) error {
 		clock, err := time.Parse("15:04", *at)
 		if err != nil {

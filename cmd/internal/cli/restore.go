@@ -43,6 +43,8 @@ from early builds have no signature, and need --unsigned.`,
 	f.defineAuthentication(c)
 	c.Flags().StringVar(&keys, "keys", "", "none: restore without `keys`")
 	c.Flags().BoolVar(&o.Incomplete, "incomplete", false, "restore a backup even if some objects' data is missing")
+	includeTiered := c.Flags().Bool("include-tiered", false,
+		"also restore the backup's data from remote tiers, to the data directories")
 	c.RunE = func(c *cobra.Command, a []string) error {
 		cfg, err := config.Load(c.Flags(), p.environ)
 		if err != nil {
@@ -70,6 +72,10 @@ from early builds have no signature, and need --unsigned.`,
 			return err
 		}
 		o.Prepare = func(ctx context.Context, store kv.Store) error { return backups.PrepareCopy(ctx, store, m, place) }
+		restored := m.Bytes - m.TieredBytes
+		if *includeTiered {
+			o.RecallTiered, restored = backups.RecallTiered, m.Bytes
+		}
 		if err := recovery.Restore(ctx, repo, m, o); err != nil {
 			if errors.Is(err, recovery.ErrNoKeys) {
 				err = fmt.Errorf("%w: name the server's node.key with --node-key; without it neither users' secrets "+
@@ -82,7 +88,11 @@ from early builds have no signature, and need --unsigned.`,
 			return explainUnsigned(err)
 		}
 		fmt.Fprintf(p.out, "%s restored into %s: %d blobs, %s\n", m.ID(), strings.Join(o.Data, ", "), m.Blobs,
-			bytesText(m.Bytes))
+			bytesText(restored))
+		if restored < m.Bytes {
+			fmt.Fprintf(p.out, "%s stay in remote tiers. If a tier is gone, restore with --include-tiered instead.\n",
+				bytesText(m.TieredBytes))
+		}
 		fmt.Fprintln(p.out,
 			"Backups do not include settings. Configure the server again, for example with --require-mfa.")
 		fmt.Fprintln(p.out, "Replication, backups and expiration stay paused until you run "+

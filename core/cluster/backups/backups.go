@@ -137,7 +137,7 @@ func PrepareCopy(ctx context.Context, store kv.Store, m *backup.Manifest, from D
 	}
 	return update(ctx, store, func(s *state) {
 		if m.Complete() {
-			s.Last = &Backup{ID: m.ID(), Time: m.Created, Destination: from.String()}
+			s.Last = new(Describe(m, from))
 		}
 	})
 }

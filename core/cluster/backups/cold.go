@@ -4,9 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"math"
 
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/cold"
+	"github.com/aureole-cloud/aureole/core/s3/object/collector"
 	"github.com/aureole-cloud/aureole/storage/backup"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -55,4 +60,34 @@ func ReferencesOfStopped(ctx context.Context, view kv.View, visit func(blobref.R
 			"that it knows about; back it up while it runs"))
 	}
 	return References(ctx, view, visit)
+}
+
+// TieredBlobs implements recovery.Options.TieredBlobs.
+func TieredBlobs(ctx context.Context, view kv.View, visit func(recovery.TieredBlob) error) error {
+	if found, err := cold.Any(view); !found || err != nil {
+		return err
+	}
+	return collector.TieredReferences(ctx, view, func(r collector.Reference) error {
+		return visit(recovery.TieredBlob{
+			Ref: r.Ref, Name: r.Bucket + "/" + r.Key, Locator: cold.Locator(r.BucketID, r.Key, r.Cold, r.Ref),
+		})
+	})
+}
+
+// ReadTiered implements recovery.Options.ReadTiered. It also finds data that was deleted after the backup's snapshot,
+// because [Service.Snapshot] retains that.
+func (s *Service) ReadTiered(ctx context.Context, locator []byte, w io.Writer) error {
+	of, id, ref, err := cold.ParseLocator(locator)
+	if err != nil {
+		return err
+	}
+	if err = s.cfg.Objects.Cold.CopyBlob(ctx, of, id, ref, w); errs.KindOf(err) == errs.Unavailable {
+		return fmt.Errorf("%w: %w", recovery.ErrTierUnavailable, err)
+	}
+	return err
+}
+
+// RecallTiered implements recovery.RestoreOptions.RecallTiered.
+func RecallTiered(ctx context.Context, r recovery.Restored) (int64, error) {
+	return object.RecallSaved(ctx, r.Store, r.Pool, selection{r.Blobs})
 }

@@ -106,7 +106,7 @@ func (r *run) perform(ctx context.Context, st *state) error {
 		return fmt.Errorf("after the backup %s was written: %w", m.ID(), err)
 	}
 	if !m.Complete() {
-		return fmt.Errorf("%s is missing object data that no device could read; see aureole admin scrub", m.ID())
+		return fmt.Errorf("%s is missing object data that could not be read; see aureole admin scrub", m.ID())
 	}
 	return nil
 }
@@ -117,16 +117,20 @@ func (r *run) backUp(ctx context.Context, place Destination) (*backup.Manifest, 
 		return nil, err
 	}
 	defer release()
-	m, err := recovery.Backup(ctx, r.repo, &snapshot, recovery.Options{
+	o := recovery.Options{
 		DataDir: r.cfg.DataDir, Keys: backup.KeysSealed, Passphrase: place.Passphrase, Rate: r.schedule.Rate,
 		Log: r.cfg.Logger, BinaryVersion: r.cfg.BinaryVersion, References: References, Scheduled: true,
-		Network: r.cfg.Network,
-	})
+		Network: r.cfg.Network, TieredBlobs: TieredBlobs,
+	}
+	if r.schedule.IncludeTiered {
+		o.ReadTiered = r.ReadTiered
+	}
+	m, err := recovery.Backup(ctx, r.repo, &snapshot, o)
 	if err != nil || !m.Complete() {
 		return m, err
 	}
 	r.cfg.Logger.Info("backup is complete", "id", m.ID(), "bytes", m.Bytes, "newBytes", m.NewBytes)
-	return m, r.Record(ctx, Backup{ID: m.ID(), Time: m.Created, Destination: place.String()})
+	return m, r.Record(ctx, Describe(m, place))
 }
 
 // maintain verifies the backups if that is due, and removes old ones. Newly found damage may be in the newest backup,

@@ -20,6 +20,8 @@ type Policy struct {
 	Keep        int           `json:"keep"` // number of complete backups
 	VerifyEvery time.Duration `json:"verifyEvery"`
 	Rate        int64         `json:"rate"` // read limit in bytes per second; see recovery.Pace
+
+	IncludeTiered bool `json:"includeTiered,omitempty"` // also copy the data in remote tiers
 }
 
 const (

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/storage/backup"
 )
 
 // Status is the backup status of a server.
@@ -23,6 +24,11 @@ type Backup struct {
 	OldestEpoch int64 `json:"oldestEpoch,omitempty"`
 	// TieredBytes is the data in remote tiers, which the backup refers to but does not contain.
 	TieredBytes int64 `json:"tieredBytes,omitempty"`
+}
+
+// Describe returns the description of a backup at a destination.
+func Describe(m *backup.Manifest, at Destination) Backup {
+	return Backup{ID: m.ID(), Time: m.Created, Destination: at.String(), TieredBytes: m.OmittedBytes}
 }
 
 // Status returns the last good backup and the schedule.
@@ -45,13 +51,6 @@ func (s *Service) Record(ctx context.Context, b Backup) error {
 	// Release the tiered data that the destination's backups no longer need.
 	if err := s.cfg.Objects.Cold.Advance(ctx, b.Destination, b.OldestEpoch); err != nil {
 		return err
-	}
-	tiers, err := s.cfg.Objects.Cold.Status(ctx)
-	if err != nil {
-		return err
-	}
-	for _, tier := range tiers.Stores {
-		b.TieredBytes += tier.Bytes
 	}
 	return update(ctx, s.cfg.Store, func(st *state) { st.Last = &b })
 }

@@ -147,7 +147,7 @@ type bucketRecovery struct {
 	writer   *writer
 	saved    *index
 	cold     *cold.Service // tiering service of the saved store
-	blobs    SavedBlobs
+	blobs    SavedBlobs    // nil in a point-in-time restore
 	from, to *bucket
 
 	batch []*savedVersion

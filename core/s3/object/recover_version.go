@@ -32,10 +32,7 @@ func (r *bucketRecovery) load(ctx context.Context, view kv.View, v *savedVersion
 	if v.parts, err = r.saved.storedParts(ctx, r.from, v.key, &v.record); err != nil {
 		return err
 	}
-	// Data in a remote tier is read from there, not from the backup.
-	if v.Cold.IsZero() {
-		r.refs = append(r.refs, v.parts.refs()...)
-	}
+	r.refs = append(r.refs, v.parts.refs()...)
 	if v.Detail.Annotations == nil {
 		return nil
 	}
@@ -100,7 +97,7 @@ func (r *bucketRecovery) write(ctx context.Context, v *savedVersion) (err error)
 		wr.leases.AcquireWrite(a.ID)
 		defer wr.leases.ReleaseWrite(a.ID)
 	}
-	c := blobCopier{bodies: wr.bodies, read: r.readBlob}
+	c := blobCopier{bodies: wr.bodies, read: savedReader(r.blobs)}
 	inline, err := r.copyContent(ctx, &c, v, rec.ID)
 	if err != nil {
 		wr.bodies.dropBlobs(ctx, c.written)
@@ -178,22 +175,25 @@ func (r *bucketRecovery) copyContent(
 	}
 	if !v.Cold.IsZero() {
 		c.read = func(ctx context.Context, ref blobref.Ref, w io.Writer) error {
-			content, err := r.cold.Open(ctx, cold.Name(v.read(r.from, v.key)), v.Cold, ref, ref.Size)
-			if err != nil {
-				return err
+			if r.blobs != nil {
+				if content, err := r.blobs.Open(ctx, ref); err == nil { // most backups omit tiered data
+					_, err = io.Copy(w, content)
+					return err
+				}
 			}
-			defer content.Close()
-			_, err = content.WriteRange(ctx, w, 0, ref.Size)
-			return err
+			return r.cold.CopyBlob(ctx, cold.Name(v.read(r.from, v.key)), v.Cold, ref, w)
 		}
 	}
 	return nil, c.copyParts(ctx, v.parts, rows.BackRef{Bucket: r.to.ID, Key: v.key, WriteID: id})
 }
 
-func (r *bucketRecovery) readBlob(ctx context.Context, ref blobref.Ref, w io.Writer) error {
-	content, err := r.blobs.Open(ctx, ref)
-	if err == nil {
-		_, err = io.Copy(w, content)
+// savedReader returns a blobCopier.read for a backup.
+func savedReader(saved SavedBlobs) func(context.Context, blobref.Ref, io.Writer) error {
+	return func(ctx context.Context, ref blobref.Ref, w io.Writer) error {
+		content, err := saved.Open(ctx, ref)
+		if err == nil {
+			_, err = io.Copy(w, content)
+		}
+		return err
 	}
-	return err
 }

@@ -258,12 +258,20 @@ func (s *Scrubber) updateExamined(ctx context.Context, job *repairJob, change fu
 	})
 }
 
-// repairPrefix reads the local data of the objects with a prefix, and repairs what is lost from a backup.
+// repairPrefix reads the local data of the objects with a prefix, checks their tiered data as a scrub does, and repairs
+// what is lost from a backup.
 func (s *Scrubber) repairPrefix(
 	ctx context.Context, b *bucket, prefix string, saved SavedBlobs,
 ) (res ScrubResult, _ error) {
 	in := &collector.Scope{Bucket: b.ID, From: prefix, To: string(keys.PrefixEnd([]byte(prefix)))}
-	if err := s.check(ctx, in, s.newProbe(ctx, true).localOnly, &res); err != nil {
+	local, tiered := s.newProbe(ctx, true), s.newProbe(ctx, false)
+	read := func(r collector.Reference) error {
+		if r.Cold.IsZero() {
+			return local(r)
+		}
+		return tiered(r)
+	}
+	if err := s.check(ctx, in, read, &res); err != nil {
 		return res, err
 	}
 	err := s.repairNow(ctx, in, func(_ context.Context, use func(SavedBlobs) bool) error {

@@ -9,8 +9,8 @@
 //   - A tiered copy is recorded in a row before its upload starts, so that a crash leaves no untracked remote objects.
 //   - An upload is either attached to its version or queued for deletion, never both, even if two nodes work on it.
 //     Both commits are conditional on the same row, and delete it (see move.end).
-//   - A tiered copy is not deleted while a version, a reader or a known backup needs it. Backups count because they
-//     only refer to tiered data and do not contain it (see pins.go).
+//   - A tiered copy is not deleted while a version, a reader or a known backup needs it. Backups count because by
+//     default they only refer to tiered data and do not contain it (see pins.go).
 //
 // The package needs the metadata store, a [Bucket] client and an implementation of [Objects]. It must not depend on
 // requests, principals or server-side encryption keys.

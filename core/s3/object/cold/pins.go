@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// A backup refers to tiered data but does not contain it. So deleted data is kept while a backup taken during its
+// A backup refers to tiered data but need not contain it. So deleted data is kept while a backup taken during its
 // lifetime may exist. Lifetimes are measured in epochs, a counter that advances before and after each snapshot, so
 // clock skew cannot release data early.
 

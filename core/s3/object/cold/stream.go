@@ -132,6 +132,33 @@ func (s *Service) Open(ctx context.Context, of Name, id rows.VersionID, ref blob
 	return r.open(ctx, ref, p.Version, end)
 }
 
+// Locator returns the name of a blob of the tiered copy id, for another process.
+func Locator(bucket rows.BucketID, key string, id rows.VersionID, ref blobref.Ref) []byte {
+	return append(rows.KeyWithID(tagPiece, bucket, key, id), rows.EncodeRefs([]blobref.Ref{ref})...)
+}
+
+// ParseLocator returns the blob that a Locator names.
+func ParseLocator(locator []byte) (of Name, id rows.VersionID, ref blobref.Ref, err error) {
+	var rest []byte
+	if of.Bucket, of.Key, id, rest, err = rows.DecodeKeyed(locator); err == nil {
+		if refs, err := rows.DecodeRefs(rest); err == nil && len(refs) == 1 {
+			return of, id, refs[0], nil
+		}
+	}
+	return of, id, ref, errs.New(errs.Invalid, "", "that is not the locator of a tiered blob")
+}
+
+// CopyBlob writes the authenticated content of a blob of the tiered copy id to w.
+func (s *Service) CopyBlob(ctx context.Context, of Name, id rows.VersionID, ref blobref.Ref, w io.Writer) error {
+	r, err := s.Open(ctx, of, id, ref, ref.Size)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	_, err = r.WriteRange(ctx, w, 0, ref.Size)
+	return err
+}
+
 func (r *remote) open(ctx context.Context, ref blobref.Ref, version string, end int64) (*Reader, error) {
 	aead, err := r.cipherOf(ref)
 	return &Reader{

@@ -57,7 +57,20 @@ func (r *Reference) same(other Reference) bool {
 // References calls fn for every blob that versions, their annotations and parts of uploads refer to in a snapshot of an
 // index shard. All of these blobs must exist. A backup compares them with the blobs that it contains.
 func References(ctx context.Context, view kv.View, fn func(Reference) error) error {
-	w := references{ctx: ctx, view: view, fn: fn}
+	return (&references{ctx: ctx, view: view, fn: fn}).all()
+}
+
+// TieredReferences is like References, for the blobs that are in remote tiers.
+func TieredReferences(ctx context.Context, view kv.View, fn func(Reference) error) error {
+	return (&references{ctx: ctx, view: view, tiered: true, fn: func(r Reference) error {
+		if r.Cold.IsZero() {
+			return nil
+		}
+		return fn(r)
+	}}).all()
+}
+
+func (w *references) all() error {
 	for _, f := range w.families() {
 		if err := w.each([]byte{f.family}, []byte{f.family + 1}, f.row); err != nil {
 			return err
@@ -72,6 +85,8 @@ type references struct {
 	view  kv.View
 	fn    func(Reference) error
 	names map[rows.BucketID]string
+
+	tiered bool // visit tiered objects even if lost is nil
 
 	// lost is called for a record that lacks the row with its data or with the list of its blobs. If lost is nil,
 	// inline objects, tiered objects and data keys are skipped, and a missing list is an error.
@@ -197,7 +212,7 @@ func (w *references) orLost(at Reference, err error) error {
 
 func (w *references) body(at Reference, r *rows.Version) error {
 	// Data in a remote tier has no local blobs.
-	if !r.Cold.IsZero() && w.lost == nil {
+	if !r.Cold.IsZero() && w.lost == nil && !w.tiered {
 		return nil
 	}
 	at.Cold = r.Cold
