@@ -137,8 +137,8 @@ func TestPairedRegionsRepairEachOther(t *testing.T) {
 		a.node.MustCLI("admin", "replication", "sync")
 
 		corruptBlobs(a)
-		for version := range all {
-			_, _ = a.Do(s3("GET", "/vault/"+version, "")) // fails, unless the repair of a copy was faster
+		for version, data := range all { // the damage is behind the first block, so the response has begun
+			a.wantBody(s3("GET", "/vault/"+version, ""), data)
 		}
 		time.Sleep(5 * time.Second)
 		all.wantHealed(a, "/vault")

@@ -124,5 +124,14 @@ func TestScrubRepairsATierFromTheScheduledBackup(t *testing.T) {
 		emptyTier(tier)
 		c.node.MustCLI("admin", "scrub")
 		all.wantHealed(c, "/vault")
+
+		// The versions have new blobs now, so they need a new backup. Then reads repair them too.
+		c.node.MustCLI("backup", "schedule", cloud.TempDir(), "--passphrase-file", passphrase, "--include-tiered")
+		time.Sleep(2 * time.Minute)
+		if len(tieredBlobs(tier)) != len(all) {
+			t.Fatal("the repaired versions are not in the tier")
+		}
+		emptyTier(tier)
+		all.wantHealed(c, "/vault")
 	})
 }

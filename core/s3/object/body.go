@@ -29,7 +29,7 @@ type dataStore struct {
 	blobSize    int64
 	maxUploads  int
 	pools       bodyPools
-	failedReads chan bloblease.Read // for the Scrubber
+	repairs     *readRepairs
 }
 
 // openBody opens length bytes of r's body, beginning at offset. If the body is in blobs, a blob lease protects them
@@ -125,6 +125,7 @@ type blobBody struct {
 	pieces   []blobref.Ref
 	skip     int64 // bytes to skip in pieces
 
+	ref          blobref.Ref // of cur
 	cur          blobReader
 	curOff       int64
 	curRemaining int64
@@ -139,7 +140,7 @@ const readAhead = 64 << 10
 var readBuffers = sync.Pool{New: func() any { return new([readAhead]byte) }}
 
 // begin reads and verifies the first block. So an error in it is reported before the response begins. Corruption in
-// later blocks can only cut the response short.
+// later blocks cuts the response short, unless a healingBody gets it repaired.
 func (b *blobBody) begin() error {
 	if err := b.advance(); err != nil {
 		return err
@@ -203,6 +204,7 @@ func (b *blobBody) advance() error {
 			continue
 		}
 		n := min(ref.Size-b.skip, b.left)
+		b.ref = ref
 		r, err := b.openBlob(ref, b.skip, n)
 		if err != nil {
 			return b.reportFailure(err)

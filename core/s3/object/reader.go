@@ -74,7 +74,11 @@ func (rd *reader) open(
 		data = &k
 	}
 	var err error
-	res.Body, err = rd.bodies.openBody(ctx, b, in.Key, f.record, m, data, res.Offset, res.Length)
+	if in.forReplica || f.Is(rows.FlagInRecord|rows.FlagInline) {
+		res.Body, err = rd.bodies.openBody(ctx, b, in.Key, f.record, m, data, res.Offset, res.Length)
+	} else {
+		res.Body, err = rd.openHealing(ctx, b, in.Key, f, m, data, res.Offset, res.Length)
+	}
 	return err
 }
 
@@ -105,6 +109,7 @@ func (rd *reader) openOrProbeSource(
 	}
 	get := &GetInput{
 		Bucket: in.SrcBucket, Key: in.SrcKey, VersionID: in.SrcVersionID, Range: in.SrcRange, Customer: in.SrcCustomer,
+		forReplica: in.forReplica,
 	}
 	src := &copySource{}
 	for moves := 0; ; moves++ {

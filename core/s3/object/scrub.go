@@ -10,10 +10,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
-	"github.com/aureole-cloud/aureole/core/s3/object/bloblease"
 	"github.com/aureole-cloud/aureole/core/s3/object/cold"
 	"github.com/aureole-cloud/aureole/core/s3/object/collector"
-	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/lock"
@@ -31,10 +29,10 @@ type Scrubber struct {
 	log     *slog.Logger
 	metrics *controller.Metrics
 
-	reporting   lock.Mutex
-	repairing   chan struct{} // a lock, which limits the memory of repairs
-	wake        chan struct{}
-	failedReads chan bloblease.Read
+	reporting lock.Mutex
+	blobLocks [256]lock.Mutex // by the last byte of a blob's ID
+	repairing chan struct{}   // a lock, which limits the memory of repairs
+	wake      chan struct{}
 }
 
 // ScrubConfig connects a Scrubber to the parts of the server that are opened after the object store.
@@ -76,11 +74,11 @@ func (r *ScrubResult) list(l Loss) {
 }
 
 func newScrubber(s *Service, cfg *Config) *Scrubber {
-	s.bodies.failedReads = make(chan bloblease.Read, 256)
+	s.bodies.repairs = newReadRepairs()
 	return &Scrubber{
 		cfg:     ScrubConfig{Report: func(LossCounts) {}},
 		objects: s, kv: s.kv, log: cfg.Logger, metrics: cfg.Controllers,
-		repairing: make(chan struct{}, 1), wake: make(chan struct{}, 1), failedReads: s.bodies.failedReads,
+		repairing: make(chan struct{}, 1), wake: make(chan struct{}, 1),
 	}
 }
 
@@ -180,6 +178,13 @@ func (s *Scrubber) Run(ctx context.Context) {
 	repairs := job("object-repair", controller.Every(time.Hour), s.repairDue)
 	jobs.Go(func() { repairs.Run(ctx) })
 	jobs.Go(func() { job("object-losses", controller.OnPut(s.kv, summaryRow), controller.Job(s.report)).Run(ctx) })
+	jobs.Go(func() {
+		s.objects.bodies.repairs.run(ctx, func(a *readRepair) {
+			if err := s.repairAfterRead(ctx, a); err != nil && ctx.Err() == nil {
+				s.log.Warn("cannot repair an object after a failed read", "key", a.item.Key, "err", err)
+			}
+		})
+	})
 	if s.cfg.Interval > 0 {
 		checks := job("object-scrub", controller.Every(min(s.cfg.Interval, time.Minute)), controller.Job(s.checkIfDue))
 		jobs.Go(func() { kv.Coordinate(ctx, s.kv, checks.Run) })
@@ -190,10 +195,6 @@ func (s *Scrubber) Run(ctx context.Context) {
 			return
 		case <-s.wake:
 			repairs.Add(key{})
-		case read := <-s.failedReads:
-			if err := s.checkRead(ctx, read); err != nil && ctx.Err() == nil {
-				s.log.Warn("cannot check an object after a failed read", "key", read.Key, "err", err)
-			}
 		}
 	}
 }
@@ -228,38 +229,4 @@ func (s *Scrubber) checkIfDue(ctx context.Context) error {
 		}
 		return check(r)
 	}, new(ScrubResult))
-}
-
-// reportFailure tells the Scrubber if a read has found data to be lost, and returns err. It never blocks.
-func (b *blobBody) reportFailure(err error) error {
-	if err != nil && (isLoss(err) || errors.Is(err, blobpool.ErrUnavailable)) {
-		select {
-		case b.bodies.failedReads <- b.reader:
-		default: // the next read or the next scrub finds the loss
-		}
-	}
-	return err
-}
-
-// checkRead stores the loss that made a read fail. Clients retry, so a known loss costs only one lookup.
-func (s *Scrubber) checkRead(ctx context.Context, read bloblease.Read) error {
-	item := collector.Item{BucketID: read.Bucket, Key: read.Key, ID: read.ID}
-	if _, err := s.kv.Get(ctx, s.shardOf(item), lossKey(item)); !errors.Is(err, kv.ErrNotFound) {
-		return err
-	}
-	local, tiered := s.newProbe(ctx, false), s.newProbe(ctx, true)
-	var lost bool
-	err := s.check(ctx, collector.KeyScope(read.Bucket, read.Key), func(r collector.Reference) (err error) {
-		if r.ID == read.ID && r.Cold.IsZero() {
-			err = local(r) // the devices report corruption themselves
-		} else if r.ID == read.ID {
-			err = tiered(r)
-		}
-		lost = lost || isLoss(err)
-		return err
-	}, new(ScrubResult))
-	if lost {
-		s.requestRepair()
-	}
-	return err
 }

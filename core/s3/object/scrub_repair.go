@@ -173,25 +173,33 @@ func (s *Scrubber) restore(ctx context.Context, job *repairJob, from blobSource)
 	if !job.lost[0].Cold.IsZero() {
 		return s.restoreTiered(ctx, job, from)
 	}
-	for pool := s.objects.bodies.blobs; len(job.lost) > 0; job.lost = job.lost[1:] {
-		r := job.lost[0]
-		if pool.Check(ctx, r.Ref, true) == nil { // repaired for a copy, or by another node
-			continue
-		}
-		data, err := from(ctx, r.Ref)
-		if err != nil {
-			return err
-		}
-		have, _ := pool.Locate(ctx, r.Ref) // any surviving header will do
-		owner, err := pool.Owner(ctx, have)
-		if err != nil {
-			owner = r.Owner.Encode()
-		}
-		if err := pool.Restore(ctx, r.Ref, owner, data); err != nil {
+	for ; len(job.lost) > 0; job.lost = job.lost[1:] {
+		if err := s.restoreBlob(ctx, job.lost[0], from); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (s *Scrubber) restoreBlob(ctx context.Context, r collector.Reference, from blobSource) error {
+	// A read and the device that it has failed on report the same corruption, so two repairs often begin at once.
+	mu := &s.blobLocks[r.Ref.ID[len(r.Ref.ID)-1]]
+	mu.Lock()
+	defer mu.Unlock()
+	pool := s.objects.bodies.blobs
+	if pool.Check(ctx, r.Ref, true) == nil { // repaired for a copy, or by another node
+		return nil
+	}
+	data, err := from(ctx, r.Ref)
+	if err != nil {
+		return err
+	}
+	have, _ := pool.Locate(ctx, r.Ref) // any surviving header will do
+	owner, err := pool.Owner(ctx, have)
+	if err != nil {
+		owner = r.Owner.Encode()
+	}
+	return pool.Restore(ctx, r.Ref, owner, data)
 }
 
 func (s *Scrubber) versionOf(ctx context.Context, i collector.Item) (*bodyMove, error) {

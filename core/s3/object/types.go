@@ -176,6 +176,9 @@ type GetInput struct {
 	PartNumber  int // 0 is none; must not be combined with Range
 	Conditions  ReadConditions
 	Customer    *CustomerKey // for an object with SSE-C
+
+	// forReplica reads do not wait for a repair. If both regions have lost the data, each would wait for the other.
+	forReplica bool
 }
 
 // GetResult is the result of Get and Head.
