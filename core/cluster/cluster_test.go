@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -68,6 +69,10 @@ func (r *idleRepairer) Counters() *repair.Counters { return &r.counters }
 func (r *idleRepairer) Status() repair.Status      { return repair.Status{Last: r.last.Load()} }
 func (*idleRepairer) RecordBusyNode()              {}
 func (*idleRepairer) Wake()                        {}
+
+func (*idleRepairer) AuditOnce(context.Context) (repair.AuditResult, error) {
+	return repair.AuditResult{}, errors.ErrUnsupported
+}
 
 // namedAgent responds to a request for a screenshot with the name of its node and of the instance.
 type namedAgent struct {

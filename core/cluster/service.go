@@ -12,6 +12,7 @@ import (
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/index"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
@@ -31,6 +32,7 @@ type Hosts interface {
 
 // Repairer is the interface to the repair of blobs that the package needs.
 type Repairer interface {
+	AuditOnce(ctx context.Context) (repair.AuditResult, error)
 	Counters() *repair.Counters
 	Status() repair.Status
 	RecordBusyNode()
@@ -74,6 +76,8 @@ type Service struct {
 	differingShards atomic.Int64          // shards whose replicas differed at the last comparison
 	auditDelivery   atomic.Pointer[error] // result of the last audit log delivery
 
+	scrubbing lock.Mutex // held while another node's scrubCall is served
+
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }
@@ -95,6 +99,7 @@ func (s *Service) Start(ctx context.Context) {
 		p.Handle(methodReport, s.serveReport)
 		if !s.node.computeOnly {
 			statusCall().Serve(p.Node, s.serveStatus)
+			s.serveScrub(ctx, p.Node)
 			s.running.Go(func() { s.store.Coordinate(ctx, s.coordinate) })
 		}
 	})
@@ -103,5 +108,7 @@ func (s *Service) Start(ctx context.Context) {
 // Stop ends the background work and waits for it.
 func (s *Service) Stop() {
 	s.stop()
+	s.scrubbing.Lock() // the devices must not be closed under a scrub
+	defer s.scrubbing.Unlock()
 	s.running.Wait()
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -50,5 +51,42 @@ func TestRecoveredClusterFindsAndRepairsItsLosses(t *testing.T) {
 		testutil.Must(t, b.node.Start())
 		time.Sleep(3 * time.Minute)
 		all.wantHealed(a, "/vault")
+	})
+}
+
+func TestScrubCoversAllStorageNodes(t *testing.T) {
+	t.Parallel()
+	cloudtest.Run(t, func(t *testing.T, cloud *cloudtest.Cloud) {
+		nodes := cloud.StartCluster(3)
+		c := newClient(t, nodes[0])
+		createLockedBucket(c, "/vault", "")
+		all := putEveryKind(c, "/vault")
+		time.Sleep(time.Minute)
+		scrub := func() (r struct {
+			Counts struct{ Corrupt, Repaired int }
+		}) { testutil.Must(t, c.node.DecodeCLI(&r, "admin", "scrub")); return r }
+		// The erasure code survives one bad node, so the second round depends on the repairs of the first.
+		for _, n := range nodes[1:] {
+			corruptBlobs(newClient(t, n))
+			if got := scrub().Counts; got.Corrupt == 0 || got.Repaired != got.Corrupt {
+				t.Fatalf("with corruption on another node, the scrub counts %+v", got)
+			}
+		}
+		all.wantHealed(c, "/vault")
+
+		for _, n := range nodes[1:] {
+			corruptBlobs(newClient(t, n))
+		}
+		scrub()
+		time.Sleep(time.Second)
+		for _, n := range nodes {
+			wantLosses(newClient(t, n), 5)
+		}
+
+		name := testutil.MustGet(nodes[2].ClusterStatus())(t).Nodes[2].Name
+		testutil.Must(t, nodes[2].Stop())
+		if out, err := c.node.CLI("admin", "scrub"); err == nil || !strings.Contains(err.Error(), "scrubbed: "+name) {
+			t.Errorf("without the node %s, the scrub returns %v: %s", name, err, out)
+		}
 	})
 }

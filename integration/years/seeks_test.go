@@ -69,13 +69,7 @@ func TestScrubAndRebuildReadInOrder(t *testing.T) {
 				t.Errorf("want at most %d seeks, and reads of the bodies", most)
 			}
 		}
-		measure("a scrub", objects/6, func() {
-			var scrubs errgroup.Group
-			for _, n := range all {
-				scrubs.Go(func() error { _, err := n.Scrub(); return err })
-			}
-			testutil.Must(t, scrubs.Wait())
-		})
+		measure("a scrub", objects/6, func() { testutil.MustGet(all[0].Scrub())(t) })
 		owner := all[3/perNode]
 		owner.Kill()
 		disks[3].Unmount()

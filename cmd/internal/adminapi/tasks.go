@@ -18,6 +18,8 @@ type TaskResult struct {
 	Counts  map[string]int64 `json:"counts,omitempty"`
 	// Missing lists the first objects whose data a scrub did not find. The server's log lists all.
 	Missing []object.Loss `json:"missing,omitempty"`
+	// SkippedNodes says, by node name, why a scrub has not verified the disks of a storage node.
+	SkippedNodes map[string]string `json:"skippedNodes,omitempty"`
 }
 
 // runTask responds with the result of a task or, with the parameter wait=false, as soon as the task has begun.
@@ -46,14 +48,12 @@ func (h *handler) runTask(r *http.Request) (any, error) {
 	}
 }
 
-func (h *handler) performTask(ctx context.Context, name string) (TaskResult, error) {
-	start := time.Now()
-	counts, err := h.countTask(ctx, name)
-	var missing []object.Loss
-	if err == nil && name == "scrub" && !h.Node.ComputeOnly() {
-		if missing, err = h.findMissing(ctx, counts); err == nil {
-			err = h.scrubVolumes(ctx, counts)
-		}
+func (h *handler) performTask(ctx context.Context, name string) (_ TaskResult, err error) {
+	start, res := time.Now(), TaskResult{Task: name}
+	if name == "scrub" {
+		err = h.scrub(ctx, &res)
+	} else {
+		res.Counts, err = h.countTask(ctx, name)
 	}
 	if err != nil {
 		var known *errs.E
@@ -62,7 +62,24 @@ func (h *handler) performTask(ctx context.Context, name string) (TaskResult, err
 		}
 		return TaskResult{}, &errs.E{Op: "admin." + name, Kind: errs.Internal, Msg: name + " failed", Err: err}
 	}
-	return TaskResult{Task: name, Seconds: time.Since(start).Seconds(), Counts: counts, Missing: missing}, nil
+	res.Seconds = time.Since(start).Seconds()
+	return res, nil
+}
+
+// scrub verifies the disks first, so that the check of the objects sees the corruption that all nodes have found.
+func (h *handler) scrub(ctx context.Context, res *TaskResult) (err error) {
+	if res.Counts, res.SkippedNodes, err = h.Cluster.ScrubDisks(ctx); err != nil || h.Node.ComputeOnly() {
+		return err
+	}
+	if h.Store.Engine() != nil {
+		if res.Counts["shardsDiffering"], err = h.Cluster.CompareReplicas(ctx); err != nil {
+			return err
+		}
+	}
+	if res.Missing, err = h.findMissing(ctx, res.Counts); err != nil {
+		return err
+	}
+	return h.scrubVolumes(ctx, res.Counts)
 }
 
 // scrubVolumes scrubs the mirrored volumes of all hosts, and adds their counts if there are any.
@@ -74,24 +91,9 @@ func (h *handler) scrubVolumes(ctx context.Context, counts map[string]int64) err
 	return err
 }
 
-// countTask runs one of the tasks of NewTasks and returns the counts of what it did.
+// countTask runs one of the other tasks of NewTasks, and returns the counts of what it did.
 func (h *handler) countTask(ctx context.Context, name string) (map[string]int64, error) {
 	switch name {
-	case "scrub":
-		tables, damaged, err := h.Store.Verify(ctx)
-		if err != nil {
-			return nil, err
-		}
-		r, err := h.Repairer.AuditOnce(ctx)
-		counts := map[string]int64{
-			"storeTables": int64(tables), "storeDamaged": int64(damaged),
-			"copies": r.Blobs, "bytes": r.Bytes, "corrupt": r.Corrupt, "repaired": r.Repaired,
-			"unrepairable": r.Unrepairable, "unreadable": r.Unreadable,
-		}
-		if err == nil && h.Store.Engine() != nil {
-			counts["shardsDiffering"], err = h.Cluster.CompareReplicas(ctx)
-		}
-		return counts, err
 	case "compact":
 		before := h.Repairer.Counters().CompactReclaimed.Load()
 		err := h.Repairer.CompactOnce(ctx)

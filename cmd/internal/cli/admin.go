@@ -2,6 +2,10 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -37,7 +41,7 @@ func (p *program) admin() *cobra.Command {
 			func(ctx context.Context, cl *adminapi.Client, given []string) (any, error) {
 				return cl.DismissLosses(ctx, given[0])
 			}),
-		p.task("scrub", "Verify every replica now, repair corruption, and list objects whose data is lost"),
+		p.task("scrub", "Verify every replica on all nodes now, repair corruption, and list objects whose data is lost"),
 		p.task("compact", "Reclaim the disk space of deleted objects now"),
 		p.task("gc", "Run garbage collection for deleted objects and interrupted uploads now"),
 		p.task("lifecycle", "Apply the lifecycle rules of all buckets now"))
@@ -56,7 +60,11 @@ func (p *program) task(name, short string) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return printJSON(p.out, r)
+				if err := printJSON(p.out, r); err != nil || len(r.SkippedNodes) == 0 {
+					return err
+				}
+				return fmt.Errorf("the disks of these nodes were not scrubbed: %s",
+					strings.Join(slices.Sorted(maps.Keys(r.SkippedNodes)), ", "))
 			})
 		},
 	}

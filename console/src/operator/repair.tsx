@@ -20,6 +20,7 @@ interface Task {
     seconds: number;
     counts?: Record<string, number>;
     missing?: { bucket: string; key: string; versionId?: string; uploadId?: string; unreachable?: boolean }[];
+    skippedNodes?: Record<string, string>;
   };
 }
 
@@ -65,6 +66,11 @@ function Outcome({ task: { running, progress, ended, error, result } }: { task: 
         Ended on {time(ended)}, after {duration(Math.ceil(result.seconds))}
         {harm && ', and found unrepaired corruption'}
       </StatusIndicator>
+      {result.skippedNodes && (
+        <StatusIndicator type="warning">
+          {`These nodes were not scrubbed: ${Object.keys(result.skippedNodes).join(', ')}`}
+        </StatusIndicator>
+      )}
       <Properties
         of={Object.fromEntries(counts.map(([name, n]) => [labelOf(name), /bytes$/i.test(name) ? bytes(n) : count(n)]))}
       />
