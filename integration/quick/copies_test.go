@@ -129,6 +129,19 @@ func TestRestoredServerNeedsItsRegionName(t *testing.T) {
 	})
 }
 
+func TestRestorePrintsTheSettingsWithoutSecrets(t *testing.T) {
+	t.Parallel()
+	cloudtest.Run(t, func(t *testing.T, cloud *cloudtest.Cloud) {
+		n, destination := cloud.Start("--region", "site-a", "--sigv4-only"), cloud.TempDir()
+		n.MustCLI("backup", destination, "--keys", "none")
+		out := cloud.NewNode().MustCLI("restore", destination, "--keys", "none")
+		if !strings.Contains(out, "region: site-a") || !strings.Contains(out, "sigv4-only: true") ||
+			!strings.Contains(out, "root-secret-access-key: (not saved)") || strings.Contains(out, n.SecretKey) {
+			t.Errorf("the restore lacks a setting, or shows the root's secret:\n%s", out)
+		}
+	})
+}
+
 func TestServerIsACopyOnlyIfAllItsDisksAre(t *testing.T) {
 	t.Parallel()
 	cloudtest.Run(t, func(t *testing.T, cloud *cloudtest.Cloud) {

@@ -32,6 +32,8 @@ type Manifest struct {
 	// Epoch is the number under which the server retains the external (tiered) data that the backup refers to.
 	Epoch int64 `json:"epoch,omitempty"`
 
+	Settings []string `json:"settings,omitempty"` // of the server, for the operator to review
+
 	Server json.RawMessage `json:"server"` // the server's identity, in a format that the caller chooses
 	// identifies the metadata store; names of files are unique only within one store
 	Source  string   `json:"source"`

@@ -23,6 +23,7 @@ type Options struct {
 	BinaryVersion string          // version of the binary
 	Server        json.RawMessage // stored unchanged in the manifest
 	Source        string          // see Manifest
+	Settings      []string        // see Manifest
 
 	Scheduled bool  // see Manifest
 	Epoch     int64 // see Manifest
@@ -116,6 +117,7 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 	w.m = Manifest{
 		Format: formatVersion, Created: o.Created.UTC().Truncate(time.Millisecond), BinaryVersion: o.BinaryVersion,
 		Server: o.Server, Source: o.Source, Number: last + 1, Scheduled: o.Scheduled, Epoch: o.Epoch,
+		Settings: o.Settings,
 	}
 	return w, nil
 }

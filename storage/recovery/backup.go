@@ -66,7 +66,7 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 	}
 	w, err := repo.Begin(ctx, backup.Options{
 		Created: s.Taken, BinaryVersion: o.BinaryVersion, Server: server, Source: manifest.ID,
-		Pace:    Pace(o.Rate, s.Busy),
+		Pace: Pace(o.Rate, s.Busy), Settings: s.Settings,
 		Signers: keys.signers, Trusted: keys.signed, Scheduled: o.Scheduled, Epoch: s.Epoch,
 	})
 	if err != nil {

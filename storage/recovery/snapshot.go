@@ -40,6 +40,8 @@ type Snapshot struct {
 	Stopped    bool             `json:"-"`              // no server runs on the directories
 	Busy       Busy             `json:"-"`
 	Epoch      int64            `json:"epoch,omitempty"` // see backup.Manifest
+
+	Settings []string `json:"settings,omitempty"` // see backup.Manifest
 }
 
 // SnapshotDevice is the snapshot of a device.

@@ -93,8 +93,10 @@ from early builds have no signature, and need --unsigned.`,
 			fmt.Fprintf(p.out, "%s stay in remote tiers. If a tier is gone, restore with --include-tiered instead.\n",
 				bytesText(m.TieredBytes))
 		}
-		fmt.Fprintln(p.out,
-			"Backups do not include settings. Configure the server again, for example with --require-mfa.")
+		fmt.Fprintln(p.out, "Settings are not restored. Configure the server again, for example with --require-mfa.")
+		if len(m.Settings) > 0 {
+			fmt.Fprintf(p.out, "The original had these settings:\n  %s\n", strings.Join(m.Settings, "\n  "))
+		}
 		fmt.Fprintln(p.out, "Replication, backups and expiration stay paused until you run "+
 			"aureole admin confirm-original. Do not run that after a test restore.")
 		// Neither a passphrase nor a node key was given.

@@ -27,8 +27,10 @@ func envName(name string) string {
 }
 
 // Default returns the value that the setting has unless it is given.
-func (s Setting) Default() string {
-	field := s.field(new(Default()))
+func (s Setting) Default() string { return s.valueIn(new(Default())) }
+
+func (s Setting) valueIn(c *Config) string {
+	field := s.field(c)
 	switch p := field.(type) {
 	case *[]string:
 		return strings.Join(*p, ",")
@@ -36,6 +38,23 @@ func (s Setting) Default() string {
 		return strconv.FormatBool(*p)
 	}
 	return show(field)
+}
+
+// Changed returns the settings that differ from their defaults, as "name: value". It hides the values that may contain
+// a secret.
+func (c *Config) Changed() (lines []string) {
+	for _, s := range Settings() {
+		value := s.valueIn(c)
+		if value == s.Default() {
+			continue
+		}
+		if hasUser := strings.Contains(value, "://") && strings.Contains(value, "@"); s.Secret || hasUser ||
+			s.Name == "key-command" {
+			value = "(not saved)"
+		}
+		lines = append(lines, s.Name+": "+value)
+	}
+	return lines
 }
 
 // Settings returns all settings. After a change, run "go generate ./cmd/internal/manual".

@@ -12,7 +12,7 @@ import (
 func (s *Server) openBackups(context.Context) error {
 	s.storage.backups = backups.New(backups.Config{
 		Store: s.store, Sealer: s.identity.sealer, Objects: s.s3.objects, DataDir: s.dir.Path(),
-		BinaryVersion: buildinfo.Read().Version, Keys: s.identity.kms,
+		BinaryVersion: buildinfo.Read().Version, Keys: s.identity.kms, Settings: s.cfg.Changed(),
 		Snapshots: &recovery.Snapshotter{
 			Store: s.index, Pool: s.storage.devices.Manager.Pool(), Dir: s.storage.files.Snapshots,
 			FoldShards: object.FoldShards, Busy: s.storage.repairer.Busy,

@@ -46,7 +46,8 @@ type Config struct {
 	Objects       *object.Service
 	Snapshots     *recovery.Snapshotter
 	DataDir       string
-	BinaryVersion string // version of the binary
+	BinaryVersion string   // version of the binary
+	Settings      []string // of this node, without secrets
 	Network       platform.Network
 
 	Logger      *slog.Logger

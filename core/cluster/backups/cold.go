@@ -31,7 +31,7 @@ func (s *Service) Snapshot(ctx context.Context, place string) (taken recovery.Sn
 	if err != nil && release != nil {
 		release()
 	}
-	taken.Epoch = epoch
+	taken.Epoch, taken.Settings = epoch, s.cfg.Settings
 	return taken, release, err
 }
 
