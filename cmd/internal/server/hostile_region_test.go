@@ -174,14 +174,20 @@ func TestHostileRegionCannotDestroyOrHideLockedData(t *testing.T) {
 		operator.must(s3("PUT", "/private", ""))
 		set("private", policy, denyAll)
 		operator.must(s3("GET", "/private", ""))
+		set("model", policy, denyAll)
+		c.wantError(s3("GET", "/model", ""), 403, "AccessDenied") // has no Object Lock
 		set("files", policy, denyAll)
-		c.wantError(read, 403, "AccessDenied")
+		c.wantError(s3("PUT", "/files/other", "data"), 403, "AccessDenied")
+		want(s3("GET", "/files?versions", ""), "<Key>key</Key>")
+		want(read, "data")
 		h.tamper("s3", "files", nil)
 
 		victim.MustCLI("region", "cut")
 		testutil.Must(t, victim.DecodeCLI(&account, "region", "recover", account.ID))
 		c.Client = victim.ClientOf(account)
-		c.must(s3("DELETE", "/files?policy", ""))
 		want(read, "data")
+		c.must(s3("PUT", "/files?policy", strings.Replace(denyAll, `"Action":"*","Resource":"*"`,
+			`"Action":"s3:*","Resource":"arn:aws:s3:::files/*"`, 1)))
+		c.wantError(read, 403, "AccessDenied") // a policy from this region binds the root user, as on AWS
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
@@ -47,6 +48,8 @@ type bucketLink struct {
 	Joined bool `json:",omitempty"` // the peer has had the bucket
 	Active bool `json:",omitempty"` // the implicit rule applies
 	Ended  bool `json:",omitempty"` // the peer has deleted its bucket
+	// PeerPolicy means that the bucket policy came from the peer, and not from a request to this region.
+	PeerPolicy bool `json:",omitempty"`
 	// Backfill is the next of the versions that were written while the implicit rule did not apply.
 	Backfill *replication.Position `json:",omitempty"`
 }
@@ -70,6 +73,16 @@ func (b *bucket) linkedSettings() string {
 		return region.VersionOf(l.ID, l.Changed, b.changed, b.settings.access)
 	}
 	return ""
+}
+
+// rootReadsDespitePolicy reports whether the owner's root user is exempt from the bucket policy for an action.
+//
+// A compromised peer must not be able to make locked data unreadable, but its Deny statements must replicate, or a
+// replica would be more readable than its original. Exempting only the root user satisfies both, because the root
+// user can remove any policy of the original too.
+func (b *bucket) rootReadsDespitePolicy(action string) bool {
+	return b.Lock.Enabled && b.settings.link != nil && b.settings.link.PeerPolicy &&
+		(strings.HasPrefix(action, "s3:Get") || strings.HasPrefix(action, "s3:List") || action == actRestoreObject)
 }
 
 // planLink adds a change of a bucket's link to a batch. The ID is empty if the bucket has none. The commit fails if any
@@ -101,6 +114,7 @@ func (ct *catalog) planStamp(ctx context.Context, b *bucket, batch *kv.Batch, k 
 	return ct.planLink(ctx, b, batch, func(l *bucketLink) error {
 		if k == settingTags || slices.Contains(replicatedConfigs[:], k) {
 			l.Changed[k] = l.Changed[k].Next()
+			l.PeerPolicy = l.PeerPolicy && k != ConfigPolicy
 		} else if k == ConfigReplication && l.Active { // the implicit rule may take the place of a narrower one
 			l.Backfill = new(replication.Position)
 		}

@@ -17,8 +17,8 @@ import (
 )
 
 // Merge applies the peer's settings of a bucket. They can do no more than the account's root could by requests: Object
-// Lock and the versioning that it needs stay enabled, lifecycle rules skip locked versions, and the root can remove any
-// policy.
+// Lock and the versioning that it needs stay enabled, lifecycle rules skip locked versions, and no policy keeps the root
+// from reading them.
 func (s bucketReplicas) Merge(ctx context.Context, account, name string, from region.Copy, create bool) error {
 	return failed("object.MergeBucket", name, s.merge(ctx, account, name, from, create))
 }
@@ -174,6 +174,7 @@ func (c *bucketCopy) planDocs(b *bucket, l *bucketLink, batch *kv.Batch, all boo
 	for _, k := range replicatedConfigs {
 		if l.Changed[k], taken = c.takes(k, l.Changed[k], all); taken {
 			planConfig(batch, b, k, c.Docs[k])
+			l.PeerPolicy = l.PeerPolicy || k == ConfigPolicy
 		}
 	}
 	if l.Changed[settingTags], taken = c.takes(settingTags, l.Changed[settingTags], all); taken {
@@ -205,7 +206,9 @@ func (s bucketReplicas) create(ctx context.Context, account, name, link string, 
 	if err := s.mergeState(b, state, theirs, true); err != nil {
 		return err
 	}
-	l := bucketLink{Account: account, ID: link, Changed: map[BucketConfig]region.Stamp{}, On: true, Joined: true}
+	l := bucketLink{
+		Account: account, ID: link, Changed: map[BucketConfig]region.Stamp{}, On: true, Joined: true, PeerPolicy: true,
+	}
 	for _, k := range append(replicatedConfigs[:], settingTags) {
 		l.Changed[k], _ = theirs.takes(k, 0, true)
 	}

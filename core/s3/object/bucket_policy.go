@@ -166,6 +166,8 @@ func (b *bucket) policyFor(who *iam.Principal, action string) *policy.Document {
 	switch {
 	case own && who.Root && (action == actGetPolicy || action == actPutPolicy || action == actDeletePolicy):
 		return nil
+	case own && who.Root && b.rootReadsDespitePolicy(action):
+		return nil
 	case !own && who.Service == "" && st.public && st.access.RestrictPublicBuckets:
 		return st.denials
 	}
