@@ -101,6 +101,7 @@ type linkRecord struct {
 	Link    string    // the link that the resource had when it was last exported
 	Ended   []string  `json:",omitempty"` // earlier links, the oldest first
 	EndedAt time.Time `json:",omitzero"`
+	Settled bool      `json:",omitempty"` // neither region had a link at the last exchange
 	Synced  string    `json:",omitempty"` // the version that both regions last had
 	Problem string    `json:",omitempty"` // why the last exchange was refused
 }
@@ -108,6 +109,7 @@ type linkRecord struct {
 const (
 	maxEnded    = 16
 	keepEnded   = 400 * 24 * time.Hour // longer than the age of any backup that is likely to be restored
+	maxSettled  = 1000                 // records of deleted resources, for each account and service
 	maxRounds   = 4
 	maxLinkID   = 64
 	maxName     = 512
@@ -168,7 +170,7 @@ func (s *Service) export(ctx context.Context, r Resource) (*exchange, error) {
 			ended := append(l.Ended[max(0, len(l.Ended)+1-maxEnded):], l.Link)
 			*l = linkRecord{Ended: ended, EndedAt: time.Now().UTC()}
 		}
-		l.Link, own.Ended = own.Link, l.Ended
+		l.Link, l.Settled, own.Ended = own.Link, l.Settled && own.Link == "", l.Ended
 		return nil
 	})
 }
@@ -210,6 +212,7 @@ func (s *Service) receive(ctx context.Context, r Resource, theirs *exchange) (*e
 	}
 	return own, s.changeLink(ctx, r, func(l *linkRecord) error {
 		l.Synced, l.Problem = "", printable(strings.TrimSpace(own.Refusal+" "+theirs.Refusal))
+		l.Settled = l.Link == "" && theirs.Link == ""
 		if own.Version == theirs.Version {
 			l.Synced = own.Version
 		}

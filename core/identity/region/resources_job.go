@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
@@ -148,11 +149,60 @@ func (r *replicator) addOwnNames(ctx context.Context, of Resource) error {
 	if err != nil {
 		return err
 	}
+	if err := r.forgetOldestDeletions(ctx, of); err != nil {
+		return err
+	}
 	recorded, err := r.recordedNames(ctx, of, namesPerPage*maxNamePages)
 	for _, of.Name = range append(names, recorded...) {
 		r.queue.Add(task{Resource: of})
 	}
 	return err
+}
+
+// forgetOldestDeletions limits the records of a service's deleted resources to maxSettled. They count toward the
+// account's quota record-bytes, and the account cannot delete them. A deletion that the peer has not confirmed is kept,
+// because the peer would otherwise bring the resource back.
+func (s *Service) forgetOldestDeletions(ctx context.Context, of Resource) error {
+	type deletion struct {
+		row string
+		at  time.Time
+	}
+	var settled []deletion
+	store := table.Store{KV: s.cfg.State.store}
+	err := store.View(ctx, func(v kv.View) error {
+		for row, err := range links.List(v, of.Account, table.Range{Prefix: of.Service + "/"}) {
+			if err != nil {
+				return err
+			}
+			if row.Record.Settled {
+				settled = append(settled, deletion{row.Name, row.Record.EndedAt})
+			}
+		}
+		return nil
+	})
+	if err != nil || len(settled) <= maxSettled {
+		return err
+	}
+	slices.SortFunc(settled, func(a, b deletion) int { return b.at.Compare(a.at) })
+	const rowsPerCommit = 100
+	for oldest := range slices.Chunk(settled[maxSettled:], rowsPerCommit) {
+		err := store.Update(kv.WithReserve(ctx, kv.ReserveHalf), of.Account, func(tx table.Tx) error {
+			for _, d := range oldest {
+				l, err := links.Load(tx, d.row)
+				if err == nil && l != nil && l.Settled {
+					err = links.Delete(tx, d.row)
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *replicator) addPeerNames(ctx context.Context, of Resource) error {
