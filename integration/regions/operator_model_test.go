@@ -51,6 +51,7 @@ type operatorModel struct {
 	versions map[string]*modelVersion // by ID
 	contents map[string][]byte        // by ETag
 	keys     []accessKey              // the user's name is the index
+	service  *serviceModel            // nil in every second sequence
 	pairings int
 	history  []string
 }
@@ -77,10 +78,11 @@ type siteState struct {
 	corrupted map[string]bool // ETags
 	revoked   map[accessKey]bool
 	pairing   int // 0 after a cut
+	service   serviceState
 }
 
 func (s siteState) clone() siteState {
-	return siteState{maps.Clone(s.has), maps.Clone(s.corrupted), maps.Clone(s.revoked), s.pairing}
+	return siteState{maps.Clone(s.has), maps.Clone(s.corrupted), maps.Clone(s.revoked), s.pairing, s.service.clone()}
 }
 
 func newOperatorModel(p *virtualPair, seed uint64) *operatorModel {
@@ -89,7 +91,7 @@ func newOperatorModel(p *virtualPair, seed uint64) *operatorModel {
 		versions: map[string]*modelVersion{}, contents: map[string][]byte{},
 	}
 	a, b := p.mirroredBuckets()
-	empty := siteState{map[string]bool{}, map[string]bool{}, map[accessKey]bool{}, 1}
+	empty := siteState{map[string]bool{}, map[string]bool{}, map[accessKey]bool{}, 1, serviceState{}}
 	m.sites[0] = &site{Node: p.a, bucket: a, siteState: empty}
 	m.sites[1] = &site{Node: p.b, bucket: b, siteState: empty.clone(), peer: m.sites[0]}
 	m.sites[0].peer = m.sites[1]
@@ -107,13 +109,22 @@ func (m *operatorModel) run() {
 		m.createKey(m.sites[0])
 		m.write(s)
 	}
+	if m.seed%2 == 1 {
+		m.deployService()
+	}
 	steps := m.steps()
 	for range stepsPerSequence {
 		m.take(steps[m.random.IntN(len(steps))], m.sites[m.random.IntN(2)])
 		m.write(m.sites[m.random.IntN(2)])
+		if m.service != nil {
+			m.changeService(m.sites[m.random.IntN(2)])
+		}
 		time.Sleep([]time.Duration{time.Millisecond, time.Second, 7 * time.Second}[m.random.IntN(3)])
 	}
 	m.take(step{"recover", m.recoverAll}, m.sites[0])
+	if m.service != nil {
+		m.checkServiceConverged()
+	}
 }
 
 func (m *operatorModel) take(s step, at *site) {
@@ -122,6 +133,9 @@ func (m *operatorModel) take(s step, at *site) {
 	for _, s := range m.sites {
 		m.checkVersions(s)
 		m.checkKeys(s)
+		if m.service != nil {
+			m.checkService(s)
+		}
 	}
 }
 

@@ -201,6 +201,9 @@ func (m *operatorModel) pairAgain(home *site) {
 	home.peer.MustCLI("region", "pair", token, "--address", m.addresses[home.peer.Region])
 	home.MustCLI("region", "share", m.account, "--delete-markers", "send")
 	home.peer.MustCLI("region", "follow", "--replace", m.account, "--delete-markers", "send")
+	if m.service != nil {
+		m.replicateBuckets()
+	}
 }
 
 func (m *operatorModel) sync(s *site) { m.try(s, "admin", "replication", "sync", "--no-wait") }
