@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"runtime"
 	"strconv"
 	"time"
 
@@ -80,7 +79,6 @@ func YieldToOthers() {
 		process = 1       // IOPRIO_WHO_PROCESS, which applies to a thread
 		idle    = 3 << 13 // IOPRIO_CLASS_IDLE
 	)
-	runtime.GOMAXPROCS(max(1, runtime.GOMAXPROCS(0)/2))
 	// Linux has both priorities per thread. New threads inherit them from the thread that creates them.
 	threads, _ := os.ReadDir("/proc/self/task")
 	for _, t := range threads {
