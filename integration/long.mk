@@ -237,7 +237,7 @@ bench/page: build bin/minio/bin/minio bin/moto/installed ## the tables and plots
 bench/minio: build bin/minio/bin/minio ## "make bench" with three nodes beside three of MinIO, in a network namespace; needs micromamba
 	$(GO) build -o bin/bench ./integration/bench
 	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) unshare -rn sh -ec 'ip link set lo up; ip address add 192.0.2.1 dev lo; \
-		exec bin/bench -nodes 3 -minio bin/minio/bin/minio -minio-ip 192.0.2.1 -only put-4k,get-4k,put-1m,put-64m,get-64m,copy-64m,metadata-64m $(ARGS)'
+		exec bin/bench -nodes 3 -minio bin/minio/bin/minio -node-ip 192.0.2.1 -only put-4k,get-4k,put-1m,put-64m,get-64m,copy-64m,metadata-64m $(ARGS)'
 
 bench/moto: build bin/moto/installed ## the start and 500 calls of an ephemeral server beside moto_server; needs Python with venv
 	bin/moto/bin/python integration/bench/moto/compare.py $(BIN) $(ARGS)
@@ -252,6 +252,9 @@ bench/stacks: setup/system ## a web stack beside OpenTofu, stacks of 20 and 500 
 
 bench/groups: ## the CPU time of 1,000 idle Auto Scaling groups with 10,000 simulated instances; takes 25 minutes
 	$(GO) test -tags system,long -timeout 1h -run '^$$' -bench IdleGroups -benchtime 5x ./integration/autoscaling $(ARGS)
+
+bench/fill-and-prune: build ## 20 million objects of 100 bytes into one bucket, and their deletion; an hour and 20 GB of disk
+	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) run ./integration/bench -fill-and-prune -million 20000000 $(ARGS)
 
 bench/growth: build ## the object index in MySQL: 3 and 9 nodes, 100,000 and 10 million objects; after "make setup/system"; needs 8 GB
 	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) run ./integration/bench -growth -million 10000000 -duration 2s $(ARGS)

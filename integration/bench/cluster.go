@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
@@ -25,7 +28,7 @@ func (t *target) join(opts harness.Options) (err error) {
 			return err
 		}
 	}
-	opts.Env = slices.Concat(opts.Env, []string{"AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_JOIN=" + token})
+	opts.Env = slices.Concat([]string{"AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_JOIN=" + token}, opts.Env)
 	if opts.Dir, err = os.MkdirTemp(opts.Dir, "node"); err != nil {
 		return err
 	}
@@ -68,9 +71,24 @@ func (t *target) kill() {
 	}
 }
 
+// minioCerts writes a certificate and its authority where MinIO finds them, and returns the authority's file. MinIO then
+// uses TLS for clients and between nodes.
+func minioCerts(home, nodeIP string) (string, error) {
+	dir := filepath.Join(home, ".minio", "certs")
+	if err := os.MkdirAll(filepath.Join(dir, "CAs"), 0o700); err != nil {
+		return "", err
+	}
+	files, err := testutil.MakeCerts(home, net.ParseIP(nodeIP))
+	if err != nil {
+		return "", err
+	}
+	return files.CA, errors.Join(os.Link(files.Cert, filepath.Join(dir, "public.crt")),
+		os.Link(files.Key, filepath.Join(dir, "private.key")), os.Link(files.CA, filepath.Join(dir, "CAs", "ca.crt")))
+}
+
 // startMinIO starts a MinIO cluster with its default settings and one drive for each node, and creates the bucket. The
 // caller must call stop, even after an error.
-func startMinIO(ctx context.Context, program, ip, dir string, count int) (_ *target, stop func(), err error) {
+func startMinIO(ctx context.Context, c config, dir string) (_ *target, stop func(), err error) {
 	var running []*exec.Cmd
 	stop = func() {
 		for _, cmd := range running {
@@ -79,26 +97,37 @@ func startMinIO(ctx context.Context, program, ip, dir string, count int) (_ *tar
 	}
 	var nodes []*target
 	var drives []string
-	for i := range count {
+	scheme, authority := "http://", ""
+	if c.tls {
+		scheme = "https://"
+		if authority, err = minioCerts(dir, c.nodeIP); err != nil {
+			return nil, stop, err
+		}
+	}
+	for i := range c.nodes {
 		port, err := testutil.FreePort()
 		if err != nil {
 			return nil, stop, err
 		}
 		to := wire.Target{
-			Endpoint: fmt.Sprint("http://", ip, ":", port),
-			Access:   "benchmark", Secret: "benchmark", Region: "us-east-1",
+			Endpoint: fmt.Sprint(scheme, "127.0.0.1:", port), CAFile: authority,
+			Access: "benchmark", Secret: "benchmark", Region: "us-east-1",
 		}
 		nodes = append(nodes, &target{name: "minio", bucket: "bench", wire: to})
-		drives = append(drives, fmt.Sprint(to.Endpoint, dir, "/minio", i))
+		drives = append(drives, fmt.Sprint(scheme, c.nodeIP, ":", port, dir, "/minio", i))
 	}
 	// Use the maintenance health check, which passes only once all drives are online. Before that, MinIO would write
 	// fewer fragments.
 	ready := "maintenance=true"
-	if count == 1 {
+	if c.nodes == 1 {
 		drives, ready = []string{dir + "/minio"}, ""
 	}
 	for _, n := range nodes {
-		cmd := exec.CommandContext(ctx, program, append([]string{"server", "--address", n.wire.Host()}, drives...)...)
+		address := n.wire.Host()
+		if c.nodes > 1 && c.nodeIP != "127.0.0.1" { // clients use loopback, so that -delay does not apply to them
+			address = strings.TrimPrefix(address, "127.0.0.1")
+		}
+		cmd := exec.CommandContext(ctx, c.minio, append([]string{"server", "--address", address}, drives...)...)
 		cmd.Env = []string{ // MINIO_CI_CD allows drives on the root file system
 			"HOME=" + dir, "MINIO_ROOT_USER=" + n.wire.Access, "MINIO_ROOT_PASSWORD=" + n.wire.Secret, "MINIO_CI_CD=1",
 			"MINIO_BROWSER=off", "MINIO_UPDATE=off",
@@ -128,12 +157,18 @@ func runCluster(ctx context.Context, c config, opts harness.Options) error {
 	var ours, before target
 	defer ours.kill()
 	defer before.kill()
+	if c.delay > 0 {
+		if err := delayPackets(c.nodeIP, c.delay); err != nil {
+			return err
+		}
+	}
+	opts.Env = append(opts.Env, "AUREOLE_CLUSTER_ADDRESS="+c.nodeIP+":0")
 	if err := ours.startCluster(c.nodes, opts); err != nil {
 		return err
 	}
 	targets := []*target{&ours}
 	if c.minio != "" {
-		minio, stop, err := startMinIO(ctx, c.minio, c.minioIP, opts.Dir, c.nodes)
+		minio, stop, err := startMinIO(ctx, c, opts.Dir)
 		defer stop()
 		if err != nil {
 			return err

@@ -20,6 +20,7 @@
 //	go run ./integration/bench -backup             requests beside a backup
 //	go run ./integration/bench -tenants            a modest tenant beside one that is full, and that floods the server
 //	go run ./integration/bench -scale              growth to 1,000,000 objects, start-up time, memory under load
+//	go run ./integration/bench -fill-and-prune     -million small objects into one bucket, step by step, and their deletion
 //	go run ./integration/bench -growth             with the index in MySQL: 3 and 9 nodes, -objects and -million objects
 //	go run ./integration/bench -nodes 3            a cluster
 //	go run ./integration/bench -before PROGRAM     beside another version with as many nodes; -minio does so for MinIO
@@ -52,7 +53,10 @@ type config struct {
 	repair    bool
 	nodes     int
 	minio     string
-	minioIP   string
+	nodeIP    string
+	delay     time.Duration
+	prefill   int
+	prune     bool
 	before    string
 	lifecycle bool
 	backup    bool
@@ -84,7 +88,11 @@ func main() {
 	flag.BoolVar(&c.repair, "repair", false, "measure erasure codes and repair instead; -only takes degraded, idle or busy")
 	flag.IntVar(&c.nodes, "nodes", 1, "nodes of each cluster")
 	flag.StringVar(&c.minio, "minio", "", "the MinIO binary, for example from conda-forge's minio-server")
-	flag.StringVar(&c.minioIP, "minio-ip", "127.0.0.1", "address of MinIO, which refuses loopback in a container")
+	flag.StringVar(&c.nodeIP, "node-ip", "127.0.0.1",
+		"address at which the nodes of a cluster reach each other; MinIO refuses loopback in a container")
+	flag.DurationVar(&c.delay, "delay", 0, "round-trip time between nodes; needs -node-ip and a network namespace")
+	flag.IntVar(&c.prefill, "prefill", 0, "objects of 4 KiB that each server gets before the first scenario")
+	flag.BoolVar(&c.prune, "fill-and-prune", false, "measure filling and emptying a bucket of -million objects instead")
 	flag.StringVar(&c.before, "before", "", "the binary of another version of Aureole")
 	flag.IntVar(&c.objects, "objects", 100_000, "objects of the listing scenarios")
 	flag.BoolVar(&c.lifecycle, "lifecycle", false,
@@ -175,6 +183,9 @@ func run(ctx context.Context, c config) error {
 	defer server.Kill()
 	if c.scale {
 		return runScale(ctx, c, server)
+	}
+	if c.prune {
+		return runFillAndPrune(ctx, c, server)
 	}
 	if c.backup {
 		return runBackup(ctx, c, server)

@@ -17,12 +17,17 @@ import (
 // measureAll runs every selected scenario. Each round measures all targets, sequentially, and every second round in
 // reverse order.
 func measureAll(ctx context.Context, c config, targets []*target) (*table, error) {
-	t := &table{Duration: c.duration}
+	t := &table{Duration: c.duration, Prefill: c.prefill}
 	envs := make([]*env, len(targets))
 	for i, tg := range targets {
 		envs[i] = newEnv(c, tg)
 		defer envs[i].close()
 		t.Targets = append(t.Targets, tg.name)
+		if c.prefill > 0 {
+			if err := envs[i].fill(ctx, "prefill", 4*kib, c.prefill); err != nil {
+				return nil, fmt.Errorf("%s: %w", tg.name, err)
+			}
+		}
 	}
 	if c.selected("raw") {
 		if err := rawDisk(c.dir); err != nil {

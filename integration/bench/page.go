@@ -24,9 +24,7 @@ func writePage(dir string) error {
 	page, errPage := os.ReadFile(pageFile)
 	origin, errOrigin := os.ReadFile(filepath.Join(dir, "origin.md"))
 	moto, errMoto := os.ReadFile(filepath.Join(dir, "moto.md"))
-	one, errOne := readTable(filepath.Join(dir, "1.json"))
-	three, errThree := readTable(filepath.Join(dir, "3.json"))
-	if err := errors.Join(errPage, errOrigin, errMoto, errOne, errThree); err != nil {
+	if err := errors.Join(errPage, errOrigin, errMoto); err != nil {
 		return err
 	}
 	head, rest, _ := strings.Cut(string(page), pageBegin)
@@ -34,13 +32,29 @@ func writePage(dir string) error {
 	if !found {
 		return fmt.Errorf("%s lacks the lines %q and %q", pageFile, pageBegin, pageEnd)
 	}
-	results := fmt.Sprintf("\n%s\n## One server\n\n%s\n## Three nodes\n\n%s\n## In tests\n\n%s\n",
-		origin, one.markdown("speed-1.svg"), three.markdown("speed-3.svg"), moto)
-	return errors.Join(
-		os.WriteFile("docs/images/speed-1.svg", one.plot(), 0o644),
-		os.WriteFile("docs/images/speed-3.svg", three.plot(), 0o644),
-		os.WriteFile(pageFile, []byte(head+pageBegin+results+pageEnd+tail), 0o644),
-	)
+	results := fmt.Sprintf("\n%s\n", origin)
+	for _, section := range []struct{ name, title, plot string }{
+		{"1", "One server", "speed-1.svg"},
+		{"1-tls", "One server, over TLS", ""},
+		{"3", "Three nodes", "speed-3.svg"},
+		{"3-tls", "Three nodes, over TLS", ""},
+		{"3-delay", "Three nodes, over TLS, with 2 ms between nodes", ""},
+	} {
+		t, err := readTable(filepath.Join(dir, section.name+".json"))
+		if err != nil {
+			return err
+		}
+		results += "## " + section.title + "\n\n"
+		if section.plot != "" {
+			results += "![Aureole's speed as a multiple of MinIO's](../images/" + section.plot + ")\n\n"
+			if err := os.WriteFile("docs/images/"+section.plot, t.plot(), 0o644); err != nil {
+				return err
+			}
+		}
+		results += t.markdown() + "\n"
+	}
+	results += fmt.Sprintf("## In tests\n\n%s\n", moto)
+	return os.WriteFile(pageFile, []byte(head+pageBegin+results+pageEnd+tail), 0o644)
 }
 
 func readTable(name string) (t table, err error) {
@@ -57,9 +71,8 @@ func readTable(name string) (t table, err error) {
 	return t, nil
 }
 
-func (t *table) markdown(plot string) string {
+func (t *table) markdown() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "![Aureole's speed as a multiple of MinIO's](../images/%s)\n\n", plot)
 	b.WriteString("| test | Aureole | its p99 | MinIO | speed to MinIO | CPU to MinIO |\n|---|--:|--:|--:|--:|--:|\n")
 	var peak [2]float64
 	for _, r := range t.Rows {
@@ -78,8 +91,9 @@ func (t *table) markdown(plot string) string {
 			}
 		}
 	}
-	fmt.Fprintf(&b, "\nMedians of %d rounds of %v. Aureole took at most %.0f MiB of memory, and MinIO %.0f MiB.\n",
-		len(t.Rows[0].Samples[0]), t.Duration, peak[0], peak[1])
+	fmt.Fprintf(&b, "\nMedians of %d rounds of %v, on servers that began with %d objects.\n"+
+		"Aureole took at most %.0f MiB of memory, and MinIO %.0f MiB.\n",
+		len(t.Rows[0].Samples[0]), t.Duration, t.Prefill, peak[0], peak[1])
 	return b.String()
 }
 

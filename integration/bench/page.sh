@@ -15,8 +15,15 @@ cat >$results/origin.md <<END
 All figures are from one run of version $(sh packaging/version.sh) on $(LC_ALL=C date '+%-d %B %Y'), on one machine with $(nproc) cores
 ($(sed -n 's/^model name\s*: //p' /proc/cpuinfo | head -n 1)) and $(awk '/^MemTotal/ { printf "%.0f", $2 / 2^20 }' /proc/meminfo) GiB of memory.
 END
-measure() { bin/bench -minio bin/minio/bin/minio -minio-ip 192.0.2.1 -duration 1s -objects 20000 "$@"; }
-measure -json $results/1.json -only put,get,head,mixed,multipart,list "$@"
-measure -json $results/3.json -only put-4k,get-4k,put-1m,put-64m,get-64m,copy-64m -nodes 3 "$@"
+measure() {
+	bin/bench -minio bin/minio/bin/minio -node-ip 192.0.2.1 -rounds 3 -duration 10s -prefill 50000 -objects 20000 "$@"
+}
+main=put-4k,get-4k,prune,put-1m,put-64m,get-64m
+measure -json $results/1.json -only put,get,head,prune,mixed,multipart,list "$@"
+measure -json $results/1-tls.json -only $main -tls "$@"
+measure -json $results/3.json -only $main,copy-64m -nodes 3 "$@"
+measure -json $results/3-tls.json -only $main -nodes 3 -tls "$@"
+# The last run, because the delay changes the namespace's routing rules for good.
+measure -json $results/3-delay.json -only $main -nodes 3 -tls -delay 2ms "$@"
 bin/moto/bin/python integration/bench/moto/compare.py "$AUREOLE_TEST_BINARY" >$results/moto.md
 bin/bench -page $results

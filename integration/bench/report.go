@@ -14,6 +14,7 @@ import (
 // table holds the results of a run.
 type table struct {
 	Duration time.Duration     `json:"duration"` // duration of a round
+	Prefill  int               `json:"prefill"`  // objects before the first scenario
 	Targets  []string          `json:"targets"`
 	Rows     []*row            `json:"rows"`
 	Disk     []diskMeasurement `json:"disk,omitempty"`

@@ -165,6 +165,7 @@ func scenarios() []scenario {
 		readScenario("get-4k-c32", "GET 4 KiB, 32 clients", 32, getSmall),
 		readScenario("head-c32", "HEAD, 32 clients", 32, headSmall),
 		deleteScenario(),
+		pruneScenario(),
 		putScenario("put-100k-c32", "PUT 100 KiB, 32 clients", 100*kib, 32, 1),
 		mixedScenario(),
 		putScenario("put-1m-c8", "PUT 1 MiB, 8 clients", mib, 8, 1),

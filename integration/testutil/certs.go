@@ -21,8 +21,8 @@ type CertFiles struct {
 }
 
 // MakeCerts writes an authority and a server certificate to dir. The certificate is valid for the loopback addresses,
-// localhost, and its subdomains, for virtual-hosted buckets.
-func MakeCerts(dir string) (CertFiles, error) {
+// localhost, its subdomains (for virtual-hosted buckets), and any more addresses.
+func MakeCerts(dir string, more ...net.IP) (CertFiles, error) {
 	files := CertFiles{
 		Cert: filepath.Join(dir, "server.crt"),
 		Key:  filepath.Join(dir, "server.key"),
@@ -58,7 +58,7 @@ func MakeCerts(dir string) (CertFiles, error) {
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		DNSNames:     []string{"localhost", "s3.localhost", "*.s3.localhost"},
-		IPAddresses:  []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback},
+		IPAddresses:  append([]net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}, more...),
 	}
 	leafDER, err := x509.CreateCertificate(rand.Reader, leaf, ca, &leafKey.PublicKey, caKey)
 	if err != nil {
