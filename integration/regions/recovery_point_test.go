@@ -223,3 +223,19 @@ func TestTargetGetsEncryptionAndChecksums(t *testing.T) {
 		}
 	})
 }
+
+func TestStatusReportsAWriteThatWaitsForTenMinutes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, p *virtualPair) {
+		const problem = "the recovery point of the bucket data is over 10 minutes old"
+		a, _ := p.mirroredBuckets()
+		p.link.Cut()
+		a.put("waiting", "data", s3.PutObjectInput{})
+		time.Sleep(11 * time.Minute)
+		p.wantStatus(p.a, problem)
+		p.link.Restore()
+		p.awaitReplicas()
+		if out, _ := p.a.CLI("status"); strings.Contains(out, problem) {
+			t.Errorf("the status still reports the write after it has arrived:\n%s", out)
+		}
+	})
+}
