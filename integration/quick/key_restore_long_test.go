@@ -92,3 +92,34 @@ func TestKeyOfADeletedAccountIsReportedAndRestored(t *testing.T) {
 		}
 	})
 }
+
+func TestObjectsWithoutAKeyNeitherFillTheLossesNorCauseWrites(t *testing.T) {
+	t.Parallel()
+	cloudtest.Run(t, func(t *testing.T, cloud *cloudtest.Cloud) {
+		node := cloud.Start()
+		user := &client{node.ClientOf(node.CreateAccount("shredder")), t, node}
+		keeper := node.CreateAccount("keeper")
+		owner := &client{node.ClientOf(keeper), t, node}
+		key := owner.must(api("kms:CreateKey", "{}")).Text("Arn")
+		grant := owner.must(api("kms:CreateGrant", `{"KeyId":%q,"GranteePrincipal":"arn:aws:iam::%s:root",
+			"Operations":["GenerateDataKey"]}`, key, user.accountID())).Text("GrantId")
+		user.must(s3("PUT", "/shredded", ""))
+		for n := range 150 {
+			user.must(underKey(s3("PUT", fmt.Sprint("/shredded/", n), "data"), key))
+		}
+		owner.must(api("kms:RevokeGrant", `{"KeyId":%q,"GrantId":%q}`, key, grant))
+		node.MustCLI("admin", "account", "close", keeper.ID)
+		node.MustCLI("admin", "account", "delete", keeper.ID, "--yes")
+		time.Sleep(time.Minute)
+		node.MustCLI("admin", "scrub")
+		wantKeyless(user, 150)
+		losses := node.MustCLI("admin", "losses")
+		if n := strings.Count(losses, `"shredded"`); n != 100 {
+			t.Errorf("the losses list %d objects of the bucket, want 100", n)
+		}
+		node.MustCLI("admin", "scrub")
+		if again := node.MustCLI("admin", "losses"); again != losses {
+			t.Errorf("another scrub has rewritten the losses:\n%.500s\n%.500s", losses, again)
+		}
+	})
+}

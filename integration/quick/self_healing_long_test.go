@@ -64,7 +64,10 @@ func TestScrubCoversAllStorageNodes(t *testing.T) {
 		time.Sleep(time.Minute)
 		scrub := func() (r struct {
 			Counts struct{ Corrupt, Repaired int }
-		}) { testutil.Must(t, c.node.DecodeCLI(&r, "admin", "scrub")); return r }
+		}) {
+			testutil.Must(t, c.node.DecodeCLI(&r, "admin", "scrub"))
+			return r
+		}
 		// The erasure code survives one bad node, so the second round depends on the repairs of the first.
 		for _, n := range nodes[1:] {
 			corruptBlobs(newClient(t, n))

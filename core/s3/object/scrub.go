@@ -62,15 +62,41 @@ type ScrubResult struct {
 	Missing     []Loss `json:"-"` // the first lost and unreachable items
 
 	unchecked int64 // the part of Unreachable that is in remote tiers
+
+	// The items of Missing that lack only their KMS key: in all, and by bucket.
+	keyless         int
+	keylessByBucket map[string]int
 }
 
-// maxListedLosses keeps a response within the client's size limit, even with long keys.
-const maxListedLosses = 5000
+const (
+	// maxListedLosses keeps a response within the client's size limit, even with long keys.
+	maxListedLosses = 5000
+	// Any tenant can delete a KMS key, so its objects must not push the losses of others out of the list.
+	maxListedKeyless, maxListedKeylessOfBucket = maxListedLosses / 2, 100
+)
+
+func (r *ScrubResult) countLost(l Loss) {
+	if !l.Dismissed {
+		r.Lost++
+		r.list(l)
+	}
+}
 
 func (r *ScrubResult) list(l Loss) {
-	if len(r.Missing) < maxListedLosses {
-		r.Missing = append(r.Missing, l)
+	if len(r.Missing) == maxListedLosses {
+		return
 	}
+	if l.KMSKey != "" {
+		if r.keyless == maxListedKeyless || r.keylessByBucket[l.Bucket] == maxListedKeylessOfBucket {
+			return
+		}
+		if r.keylessByBucket == nil {
+			r.keylessByBucket = map[string]int{}
+		}
+		r.keyless++
+		r.keylessByBucket[l.Bucket]++
+	}
+	r.Missing = append(r.Missing, l)
 }
 
 func newScrubber(s *Service, cfg *Config) *Scrubber {

@@ -115,6 +115,9 @@ func TestFailedRepairIsNotRepeatedForReads(t *testing.T) {
 					peer.fetches.Load(), waited, wantWait)
 			}
 		}
+		if n, err := w.Scrubber.Dismiss(ctx, "bkt"); n != 1 || err != nil {
+			t.Errorf("dismissing the bucket's losses returned %d and %v, want the one that the reads have found", n, err)
+		}
 	})
 }
 

@@ -43,6 +43,9 @@ func (s *Scrubber) repairNow(ctx context.Context, in *collector.Scope, backups B
 
 func (s *Scrubber) repairDue(ctx context.Context, _ controller.Singleton) (next controller.Result, _ error) {
 	err := s.repair(ctx, nil, s.cfg.Backups, new(ScrubResult), func(l *Loss) bool {
+		if l.KMSKey != "" { // checking a key needs no pauses, and no run of its own
+			return true
+		}
 		wait := max(l.untilRetry(), time.Minute)
 		next.AgainAfter = min(cmp.Or(next.AgainAfter, wait), wait)
 		return l.untilRetry() <= 0
@@ -76,6 +79,10 @@ func (s *Scrubber) repair(
 			return nil
 		}
 		job, err := s.examine(ctx, l, read)
+		if err == nil && l.KMSKey != "" && job.keyLost != nil { // nothing to repair, and nothing to store
+			res.countLost(l.Loss)
+			return nil
+		}
 		batch, blobs = append(batch, job), blobs+1+len(job.lost)
 		if err != nil || blobs < recoverBatch {
 			return err
@@ -237,6 +244,8 @@ func (s *Scrubber) finish(ctx context.Context, job *repairJob, res *ScrubResult)
 	if intact && job.keyLost == nil {
 		if job.exists {
 			res.Repaired++
+		}
+		if job.exists && job.KMSKey == "" { // the restore of a key is logged once
 			s.log.Info("an object's data is readable again", "bucket", job.Bucket, "key", job.Key,
 				"version", job.Version)
 		}
@@ -249,10 +258,7 @@ func (s *Scrubber) finish(ctx context.Context, job *repairJob, res *ScrubResult)
 	}
 	job.Reason = lossReason(cmp.Or(job.unknown, job.failures,
 		errors.New("there is neither a scheduled backup nor a copy in a paired region")))
-	if !job.Dismissed {
-		res.Lost++
-		res.list(job.Loss)
-	}
+	res.countLost(job.Loss)
 	return s.updateExamined(ctx, job, func(l *Loss) { l.Tried, l.Reason, l.KMSKey = job.Tried, job.Reason, key })
 }
 

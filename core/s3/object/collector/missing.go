@@ -133,10 +133,12 @@ func (c *Collector) Blobs(ctx context.Context, of Item) (all []Reference, err er
 		return nil
 	}
 	err = kv.Read(ctx, c.store, c.shards.Bucket(of.BucketID).Of(of.Key), func(view kv.View) error {
-		w := references{ctx: ctx, view: view, fn: keep, lost: keep}
+		w := references{ctx: ctx, view: view, fn: keep, lost: keep, names: map[rows.BucketID]string{}}
+		state := rows.BucketStateKey(of.BucketID)
 		current, noncurrent := rows.ObjectKey(of.BucketID, of.Key), rows.VersionKey(of.BucketID, of.Key, of.ID)
 		parts := rows.KeyWithID(rows.FamPart, of.BucketID, of.Key, of.ID)
 		return errors.Join(
+			w.each(state, keys.Next(state), w.bucketState),
 			w.each(current, keys.Next(current), w.object),
 			w.each(noncurrent, keys.Next(noncurrent), w.version),
 			w.each(parts, keys.PrefixEnd(parts), w.part),
