@@ -155,6 +155,20 @@ func TestBucketsReplicateWithTheirRestrictions(t *testing.T) {
 	})
 }
 
+func TestPolicyOfALockedBucketKeepsBindingTheRootInItsOwnRegion(t *testing.T) {
+	withSites(t, func(s sites, a, b *client) {
+		read := s3("GET", "/files/key", "")
+		a.must(s3("PUT", "/files", "").With("x-amz-bucket-object-lock-enabled", "true"))
+		a.must(s3("PUT", "/files/key", "data"))
+		a.must(s3("PUT", "/files?policy", strings.Replace(denyAlice, "StringEquals", "StringNotEquals", 1)))
+		s.replicateBuckets()
+		b.await(s3("GET", "/files", ""), "Key", "key")
+		s.awaitLosses()
+		a.wantError(read, "AccessDenied")
+		b.wantBody(read, "data")
+	})
+}
+
 func TestUnrelatedBucketsMergeOnlyByARule(t *testing.T) {
 	withSites(t, func(s sites, a, b *client) {
 		for _, c := range []*client{a, b} {

@@ -20,6 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/region"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
@@ -156,6 +157,11 @@ func TestHostileRegionCannotDestroyOrHideLockedData(t *testing.T) {
 			set("files", setting, "garbage")
 			want(read, "data")
 		}
+		encryption := document{"Method": object.EncryptKMS, "KeyID": "arn:aws:kms:site-b:" + operatorID + ":alias/a"}
+		h.tamper("s3", "files", document{
+			"Changed": map[int]region.Stamp{lock + 1: region.Stamp(0).Next()}, "Encryption": encryption,
+		})
+		want(s3("GET", "/files?encryption", ""), ">AES256<")
 		// An object is refused while the settings differ.
 		_, err := h.call("s3/offer", document{"Step": "put", "Bucket": "files", "Automatic": true, "Settings": "newer"})
 		if !strings.Contains(fmt.Sprint(err), "current settings") {

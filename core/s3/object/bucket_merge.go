@@ -1,6 +1,7 @@
 package object
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/arn"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/region"
@@ -165,6 +167,12 @@ func (s bucketReplicas) mergeState(b *bucket, p *rows.BucketState, theirs *bucke
 		p.Versioning = uint8(VersioningEnabled)
 		stampState(p, settingVersioning)
 	}
+	// Another account could disable its key, and so make the versions that are locked from now on unreadable.
+	key, isARN := arn.Parse(p.EncID)
+	if p.Lock && isARN && key.Account != b.Owner.AccountID && (p.EncID != b.Encryption.KeyID || !b.Lock.Enabled) {
+		return errs.New(errs.Invalid, "", "A bucket with Object Lock does not take another account's KMS key as its "+
+			"default from the paired region.")
+	}
 	return nil
 }
 
@@ -174,7 +182,8 @@ func (c *bucketCopy) planDocs(b *bucket, l *bucketLink, batch *kv.Batch, all boo
 	for _, k := range replicatedConfigs {
 		if l.Changed[k], taken = c.takes(k, l.Changed[k], all); taken {
 			planConfig(batch, b, k, c.Docs[k])
-			l.PeerPolicy = l.PeerPolicy || k == ConfigPolicy
+			// The peer returns a policy from before the link with a higher stamp. That is still this region's policy.
+			l.PeerPolicy = l.PeerPolicy || k == ConfigPolicy && !bytes.Equal(c.Docs[k], b.storedPolicy())
 		}
 	}
 	if l.Changed[settingTags], taken = c.takes(settingTags, l.Changed[settingTags], all); taken {

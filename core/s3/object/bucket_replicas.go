@@ -119,10 +119,7 @@ func (s bucketReplicas) copyOf(ctx context.Context, b *bucket, l *bucketLink) (r
 	for _, k := range replicatedConfigs {
 		c.Docs[k] = b.settings.docs[k]
 	}
-	if b.settings.named != nil {
-		ids, _ := json.Marshal(b.settings.named) // has only strings
-		c.Docs[ConfigPolicy] = slices.Concat(c.Docs[ConfigPolicy], []byte{0}, ids)
-	}
+	c.Docs[ConfigPolicy] = b.storedPolicy()
 	err := controlstore.View(ctx, s.kv, "", func(v kv.View) (err error) {
 		c.Account, err = loadAccountBlock(v, new(kv.Batch), l.Account)
 		return err
@@ -131,6 +128,15 @@ func (s bucketReplicas) copyOf(ctx context.Context, b *bucket, l *bucketLink) (r
 		return region.Copy{}, err
 	}
 	return region.NewCopy(l.ID, c, c.Changed, c.Account)
+}
+
+// storedPolicy returns the bucket policy with the IDs of the principals that it names, or nil.
+func (b *bucket) storedPolicy() []byte {
+	if b.settings.named == nil {
+		return b.settings.docs[ConfigPolicy]
+	}
+	ids, _ := json.Marshal(b.settings.named) // has only strings
+	return slices.Concat(b.settings.docs[ConfigPolicy], []byte{0}, ids)
 }
 
 // peerRules returns the enabled rules whose destination is in the paired region.
