@@ -7,7 +7,7 @@
 //     are applied or none, and only if all conditions hold at that moment.
 //   - [Store.Commit] returns nil only after the changes are durable (synced on the write quorum).
 //   - Reads are linearizable: [Store.Get] and [Store.View] include every commit that has returned before their call,
-//     and never return data that a crash could undo.
+//     and never return data that a crash could undo. A caller can ask for less with [WithLocalReads].
 //   - Every key has the index of the commit that wrote it last as its revision. With conditions on revisions a caller
 //     can read, decide and commit without locks.
 //   - Batches are applied deterministically. If a value depends on time or chance, the caller must compute it before it

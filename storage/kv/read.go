@@ -82,3 +82,20 @@ func IndexShards(s Store) []Shard {
 	}
 	return shards
 }
+
+type localKey struct{}
+
+// WithLocalReads returns a context whose reads of index shards may come from this node's replica as it is, which saves
+// a follower the round trip to the leader. It does not affect the control shard; for that, see [AllowStale].
+//
+// A local read returns only committed data, and includes everything that this node has read or committed in the shard
+// before. So it is safe in two cases: if a commit is conditioned on what was read, or if the same request has already
+// made a linearizable read of the shard. Nothing that was read this way may enter a cache.
+func WithLocalReads(ctx context.Context) context.Context {
+	return context.WithValue(ctx, localKey{}, true)
+}
+
+// ReadsLocally reports whether [WithLocalReads] applies to a read of a shard.
+func ReadsLocally(ctx context.Context, s Shard) bool {
+	return s != Control && ctx.Value(localKey{}) != nil
+}

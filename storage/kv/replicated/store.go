@@ -170,9 +170,18 @@ func (st *Store) CatchUp(ctx context.Context, s kv.Shard) error {
 	return g.catchUp(ctx)
 }
 
+// beforeRead is CatchUp, unless the caller accepts a local read.
+func (st *Store) beforeRead(ctx context.Context, s kv.Shard) error {
+	g, err := st.group(ctx, s)
+	if err != nil || kv.ReadsLocally(ctx, s) {
+		return err
+	}
+	return g.catchUp(ctx)
+}
+
 // Get implements kv.Store.
 func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error) {
-	if err := st.CatchUp(ctx, s); err != nil {
+	if err := st.beforeRead(ctx, s); err != nil {
 		return kv.Value{}, err
 	}
 	return st.cfg.State.Get(ctx, s, key)
@@ -180,7 +189,7 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 
 // View implements kv.Store.
 func (st *Store) View(ctx context.Context, s kv.Shard) (kv.View, error) {
-	if err := st.CatchUp(ctx, s); err != nil {
+	if err := st.beforeRead(ctx, s); err != nil {
 		return nil, err
 	}
 	return st.cfg.State.View(ctx, s)
