@@ -5,8 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
@@ -74,11 +72,6 @@ func refusalOfAll(outcomes []deletion, ownAccount bool) (refusal error) {
 	return refusal
 }
 
-// deleteWorkers is how many keys of one request are deleted concurrently. Concurrent commits share the syncs of the
-// metadata store, so 1,000 deletes wait for some tens of syncs instead of 1,000. While other accounts are competing for
-// the server, only competingDeleteWorkers keep running.
-const deleteWorkers, competingDeleteWorkers = 32, 4
-
 type deletion struct {
 	res *object.DeleteResult
 	err error
@@ -86,38 +79,29 @@ type deletion struct {
 	malformed bool // the entry was rejected before authorization
 }
 
-// deleteEach deletes the keys concurrently and returns their outcomes in list order.
+// deleteEach deletes the keys and returns their outcomes in list order.
 func (r *request) deleteEach(list []s3xml.DeleteObject) []deletion {
 	outcomes := make([]deletion, len(list))
-	var next atomic.Int64
-	var workers sync.WaitGroup
-	for worker := range min(deleteWorkers, len(list)) {
-		workers.Go(func() {
-			for worker < competingDeleteWorkers || !httpd.Competing(r.fctx) {
-				i := int(next.Add(1)) - 1
-				if i >= len(list) {
-					return
-				}
-				outcomes[i] = r.deleteOne(&list[i])
-				httpd.RecordProgress(r.fctx)
-			}
+	entries, bypass := make([]object.DeleteInput, 0, len(list)), r.bypassGovernance()
+	for i := range list {
+		o := &list[i]
+		conditions, err := entryConditions(o)
+		if err != nil {
+			outcomes[i] = deletion{err: err, malformed: true}
+			continue
+		}
+		entries = append(entries, object.DeleteInput{
+			Key: o.Key, VersionID: o.VersionID, Conditions: conditions, BypassGovernance: bypass,
 		})
 	}
-	workers.Wait()
-	return outcomes
-}
-
-func (r *request) deleteOne(o *s3xml.DeleteObject) (d deletion) {
-	defer r.srv.recovered(r, &d.err)
-	conditions, err := entryConditions(o)
-	if err != nil {
-		return deletion{err: err, malformed: true}
+	ctx := object.WithProgress(r.ctx, func() { httpd.RecordProgress(r.fctx) })
+	done := r.srv.objects.DeleteMany(ctx, r.who, r.bucket, entries)
+	for i := range outcomes {
+		if !outcomes[i].malformed {
+			outcomes[i], done = deletion{res: &done[0].DeleteResult, err: done[0].Err}, done[1:]
+		}
 	}
-	res, err := r.srv.objects.Delete(r.ctx, r.who, &object.DeleteInput{
-		Bucket: r.bucket, Key: o.Key, VersionID: o.VersionID, Conditions: conditions,
-		BypassGovernance: r.bypassGovernance(),
-	})
-	return deletion{res: res, err: err}
+	return outcomes
 }
 
 // deleted writes the result for one key.

@@ -154,14 +154,6 @@ func Park(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// Competing reports whether the request's account is currently competing with other accounts for the server. A request
-// has one concurrency slot, so it should then not keep many goroutines busy. Any goroutine of the request may call
-// Competing.
-func Competing(ctx *fasthttp.RequestCtx) bool {
-	c := connOf(ctx)
-	return c != nil && c.call.Limited()
-}
-
 // Listener returns a listener for a server that does not use this package. It closes connections that exceed the limit
 // of their address.
 func (c *Clients) Listener(ln net.Listener) net.Listener { return &sharedListener{ln, c} }

@@ -153,17 +153,6 @@ func (c *Call) ChargeTime(work time.Duration) {
 	}
 }
 
-// Limited reports whether the concurrency slots of the call's account are limited, because accounts compete.
-func (c *Call) Limited() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.account == nil {
-		return false
-	}
-	turns := c.account.turns.size.Load()
-	return turns > 0 && turns != unboundedSlots
-}
-
 // Pause releases the call's concurrency slot before the server waits for the client. [Call.Resume] must follow.
 func (c *Call) Pause() {
 	c.mu.Lock()

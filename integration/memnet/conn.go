@@ -113,7 +113,11 @@ func (c *conn) Write(p []byte) (n int, err error) {
 
 // send queues data for the peer. nil ends the stream. c.n.mu must be held.
 func (c *conn) send(data []byte) {
-	c.out.segments = append(c.out.segments, segment{data, time.Now().Add(c.delay)})
+	delay := c.delay
+	if c.n.delayed != nil {
+		delay += c.n.delayed(c.local.Addr(), c.remote.Addr())
+	}
+	c.out.segments = append(c.out.segments, segment{data, time.Now().Add(delay)})
 	c.out.unread += len(data)
 	c.out.ended = data == nil
 	c.out.changed.broadcast()

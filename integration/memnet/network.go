@@ -30,6 +30,7 @@ type Network struct {
 	ports     int // how many free ports were handed out
 	blocked   func(from, to netip.Addr) bool
 	changed   signal // broadcast when blocked changes
+	delayed   func(from, to netip.Addr) time.Duration
 }
 
 // New returns a network in which all hosts reach each other.
@@ -45,6 +46,14 @@ func (n *Network) Partition(blocked func(from, to netip.Addr) bool) {
 	for c := range n.conns {
 		c.wake()
 	}
+}
+
+// Delay adds the result of extra to the time that data takes from one host to another. It replaces the previous
+// function; nil adds nothing.
+func (n *Network) Delay(extra func(from, to netip.Addr) time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.delayed = extra
 }
 
 // Reset breaks the connections that have an end on a host, and discards their unread data.

@@ -325,21 +325,29 @@ func (az *authorizer) authorizeAccess(
 ) (*bucket, error) {
 	b, err := az.catalog.bucket(ctx, name)
 	if err != nil {
-		if errs.KindOf(err) == errs.NotFound && !who.Anonymous {
-			r := iam.Request{Principal: *who, Action: q.action, Resource: arnPrefix + name, Context: q.context}
-			if q.key != "" {
-				r.Resource += "/" + q.key
-			}
-			if err := az.iam.Authorize(ctx, r); err != nil {
-				return nil, err
-			}
-		}
-		return nil, err
+		return nil, az.hideMissingBucket(ctx, who, name, q, err)
 	}
 	if err := az.evaluateAccess(ctx, who, b, q); err != nil {
 		return nil, err
 	}
 	return b, nil
+}
+
+// hideMissingBucket returns the error for a request whose bucket could not be looked up; see authorizeBucketFor.
+func (az *authorizer) hideMissingBucket(
+	ctx context.Context, who *iam.Principal, name string, q *accessRequest, lookup error,
+) error {
+	if errs.KindOf(lookup) != errs.NotFound || who.Anonymous {
+		return lookup
+	}
+	r := iam.Request{Principal: *who, Action: q.action, Resource: arnPrefix + name, Context: q.context}
+	if q.key != "" {
+		r.Resource += "/" + q.key
+	}
+	if err := az.iam.Authorize(ctx, r); err != nil {
+		return err
+	}
+	return lookup
 }
 
 // hideNotFound replaces a not-found error by AccessDenied for principals that may not list the bucket. They must not

@@ -21,57 +21,109 @@ func (s *Service) Delete(ctx context.Context, who iam.Principal, in *DeleteInput
 }
 
 func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInput) (*DeleteResult, error) {
-	action := actDeleteObject
-	if in.VersionID != "" {
-		action = actDeleteObjectVersion
-	}
-	q := accessRequest{action: action, key: in.Key, version: in.VersionID}
-	if in.Conditions.IfMatch != "" { // in DeleteObjects, each key has its own If-Match value
-		q.context = map[string][]string{"s3:if-match": {in.Conditions.IfMatch}}
-	}
-	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, q)
+	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, in.accessRequest())
 	if err != nil {
 		return nil, err
 	}
-	if err := checkKey(in.Key); err != nil {
-		return nil, err
-	}
-	if in.Conditions.IfNoneMatch != "" {
-		return nil, invalidRequest("If-None-Match is not supported for deletes.")
-	}
-	if err := s.access.mayCompare(ctx, who, b, in.Key, in.VersionID, in.Conditions); err != nil {
-		return nil, err
-	}
-	if in.Replica {
-		if err := s.access.allow(ctx, who, "s3:ReplicateDelete", b, in.Key); err != nil {
-			return nil, err
-		}
-	}
-	// want is the internal version ID. It is zero for the current version and for "null".
-	want, err := s.index.resolve(ctx, b, in.Key, in.VersionID)
-	if err != nil {
+	if err := s.checkDelete(ctx, who, b, in); err != nil {
 		return nil, err
 	}
 	var res DeleteResult
-	err = s.writer.change(ctx, b, in.Key, func(tx *keyTx) error {
-		res, tx.replicaMarker = DeleteResult{}, in.Replica
-		if in.BypassGovernance {
-			tx.bypass = who
-		}
-		tx.deleteCause, tx.markerCause = eventCause{bucketconfig.EventDelete, who},
-			eventCause{bucketconfig.EventMarker, who}
-		if in.VersionID == "" {
-			return tx.deleteCurrent(&res, in.Conditions)
-		}
-		if err := tx.b.checkMFADelete(who); err != nil {
-			return err
-		}
-		return tx.deleteVersion(&res, in.VersionID, want, in.Conditions)
-	})
-	if err != nil {
+	if err := s.writer.change(ctx, b, in.Key, func(tx *keyTx) error { return tx.delete(who, in, &res) }); err != nil {
 		return nil, err
 	}
 	return &res, nil
+}
+
+// Deletion is the outcome of one entry of DeleteMany.
+type Deletion struct {
+	DeleteResult // valid if Err is nil
+	Err          error
+}
+
+// DeleteMany has the effect and the outcomes of calling Delete for each entry in turn, but commits up to 250 entries
+// together. The entries are all in the given bucket; their field Bucket is ignored. Each is authorized by itself, and
+// fails by itself.
+func (s *Service) DeleteMany(ctx context.Context, who iam.Principal, bucket string, entries []DeleteInput) []Deletion {
+	outcomes := make([]Deletion, len(entries))
+	changes := make([]keyChange, len(entries))
+	b, err := s.catalog.bucket(ctx, bucket)
+	if err == nil {
+		// This linearizable read makes the local reads below safe.
+		b, err = s.catalog.refresh(ctx, b)
+	}
+	reading := kv.WithLocalReads(ctx)
+	inParallel(len(entries), s.writer.readers(), func(i int) {
+		in, c := &entries[i], &changes[i]
+		if err != nil {
+			c.err = s.access.hideMissingBucket(ctx, &who, bucket, new(in.accessRequest()), err)
+		} else if c.err = s.access.allowed(reading, &who, b, in.accessRequest()); c.err == nil {
+			c.err = s.checkDelete(reading, &who, b, in)
+		}
+		c.key, c.fn = in.Key, func(tx *keyTx) error { return tx.delete(&who, in, &outcomes[i].DeleteResult) }
+	})
+	allowed := make([]*keyChange, 0, len(changes))
+	for i := range changes {
+		if changes[i].err == nil {
+			allowed = append(allowed, &changes[i])
+		}
+	}
+	if len(allowed) > 0 {
+		s.writer.changeAll(ctx, b, allowed, s.writer.readers())
+	}
+	for i, c := range changes {
+		outcomes[i].Err = failed("object.Delete", c.key, c.err)
+	}
+	return outcomes
+}
+
+func (in *DeleteInput) accessRequest() accessRequest {
+	q := accessRequest{
+		action: byVersion(in.VersionID, actDeleteObject, actDeleteObjectVersion), key: in.Key, version: in.VersionID,
+	}
+	if in.Conditions.IfMatch != "" { // in DeleteObjects, each key has its own If-Match value
+		q.context = map[string][]string{"s3:if-match": {in.Conditions.IfMatch}}
+	}
+	return q
+}
+
+// checkDelete checks the input of a delete that is allowed as such, and the further permissions that it needs.
+func (s *Service) checkDelete(ctx context.Context, who *iam.Principal, b *bucket, in *DeleteInput) error {
+	if err := checkKey(in.Key); err != nil {
+		return err
+	}
+	if in.Conditions.IfNoneMatch != "" {
+		return invalidRequest("If-None-Match is not supported for deletes.")
+	}
+	if err := s.access.mayCompare(ctx, who, b, in.Key, in.VersionID, in.Conditions); err != nil {
+		return err
+	}
+	if in.Replica {
+		return s.access.allow(ctx, who, "s3:ReplicateDelete", b, in.Key)
+	}
+	return nil
+}
+
+// delete adds a client's delete to the batch, and sets res.
+func (tx *keyTx) delete(who *iam.Principal, in *DeleteInput, res *DeleteResult) error {
+	*res, tx.replicaMarker = DeleteResult{}, in.Replica
+	if in.BypassGovernance {
+		tx.bypass = who
+	}
+	tx.deleteCause, tx.markerCause = eventCause{bucketconfig.EventDelete, who},
+		eventCause{bucketconfig.EventMarker, who}
+	if in.VersionID == "" {
+		return tx.deleteCurrent(res, in.Conditions)
+	}
+	// want is the internal version ID. It is zero for "null".
+	want, err := tx.writer.index.resolve(tx.ctx, tx.b, in.Key, in.VersionID)
+	if err != nil {
+		return err
+	}
+	if err := tx.b.checkMFADelete(who); err != nil {
+		return err
+	}
+	return tx.deleteVersion(res, in.VersionID, want, in.Conditions)
 }
 
 // deleteCurrent deletes the current version, or hides it behind a delete marker if the bucket is versioned.

@@ -68,23 +68,53 @@ type keyTx struct {
 	byClass [storageclass.Count]int64 // bytes, broken down by storage class
 
 	released int64 // bytes of parts that the batch itself subtracts from their counter
+
+	// For changes of one key that share a commit; see batch.go.
+	earlier *keyTx         // holds the changes before this one; nil if the change is committed alone
+	written map[string]int // position in batch.Ops of each row; nil unless tx collects several changes
+}
+
+// begin prepares a zero keyTx for an attempt to change a key. It reads nothing.
+func (tx *keyTx) begin(ctx context.Context, wr *writer, b *bucket, key string) {
+	tx.writer, tx.ctx, tx.b, tx.key = wr, ctx, b, key
+	tx.row, tx.now = rows.ObjectKey(b.ID, key), kv.TimeOf(wr.kv)
+	tx.batch.Conds, tx.batch.Ops = tx.buffers.conds[:0], tx.buffers.ops[:0]
 }
 
 // readCurrent reads the current version.
 func (tx *keyTx) readCurrent() error {
 	v, err := tx.writer.kv.Get(tx.ctx, tx.shard(), tx.row)
-	if errors.Is(err, kv.ErrNotFound) {
-		tx.cur, tx.raw, tx.curRev = nil, nil, 0
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+		return err
+	}
+	if tx.curRev = v.Revision; err == nil && len(v.Data) == 0 {
+		return rows.ErrMalformed // setCurrent would take it for a missing row
+	}
+	return tx.setCurrent(v.Data)
+}
+
+// setCurrent decodes the record of the current version, which is nil if there is none.
+func (tx *keyTx) setCurrent(data []byte) error {
+	tx.cur, tx.raw = nil, data
+	if data == nil {
 		return nil
-	} else if err != nil {
-		return err
 	}
-	cur := &record{}
-	if err := cur.Decode(v.Data); err != nil {
-		return err
+	tx.cur = &record{}
+	return tx.cur.Decode(data)
+}
+
+// readNoncurrent reads the row of a noncurrent version, and conditions the batch on it. The record is nil if the row
+// does not exist.
+func (tx *keyTx) readNoncurrent(row []byte) (*record, error) {
+	if data, changed := tx.earlier.pending(row); changed && data == nil {
+		return nil, nil
+	} else if changed {
+		r := &record{}
+		return r, r.Decode(data)
 	}
-	tx.cur, tx.raw, tx.curRev = cur, v.Data, v.Revision
-	return nil
+	r, _, rev, err := tx.writer.index.readVersion(tx.ctx, tx.b, tx.key, row)
+	tx.batch.IfRevision(row, rev)
+	return r, err
 }
 
 // committed reports whether a commit with an unknown outcome has succeeded: its version is the current one.
@@ -95,12 +125,22 @@ func (tx *keyTx) committed() bool {
 // commit adds the conditions that all changes of a key need, and commits the batch: neither the bucket state nor the
 // current version may have changed.
 func (tx *keyTx) commit() error {
-	tx.batch.IfRevision(tx.b.stateRow, tx.b.revision)
-	tx.batch.IfRevision(tx.row, tx.curRev)
-	// Add any storage tiering work that the batch's changes call for.
-	if err := tx.writer.bodies.cold.Enqueue(tx.ctx, &tx.batch, tx.b.ID, tx.key); err != nil {
+	if err := tx.seal(); err != nil {
 		return err
 	}
+	return tx.send()
+}
+
+// seal adds what a commit needs once for each key.
+func (tx *keyTx) seal() error {
+	tx.batch.IfRevision(tx.row, tx.curRev)
+	// Add any storage tiering work that the batch's changes call for.
+	return tx.writer.bodies.cold.Enqueue(tx.ctx, &tx.batch, tx.b.ID, tx.key)
+}
+
+// send adds what a commit needs once for all its keys, and commits.
+func (tx *keyTx) send() error {
+	tx.batch.IfRevision(tx.b.stateRow, tx.b.revision)
 	if err := tx.enqueueOrdered(); err != nil {
 		return err
 	}

@@ -7,22 +7,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/s3/object/lifecycle"
-	"github.com/aureole-cloud/aureole/core/s3/object/outbox"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // lifecycleStore implements lifecycle.Objects: it makes the changes that the lifecycle worker has found to be due.
 type lifecycleStore struct {
-	kv       kv.Store
 	catalog  *catalog
 	writer   *writer
-	outbox   *outbox.Outbox
 	observer atomic.Pointer[func(LifecycleAction)]
 }
 
@@ -60,99 +54,42 @@ func (s *lifecycleStore) AbortUpload(
 	return lifecycle.Result{Aborted: 1}, nil
 }
 
-// Apply implements lifecycle.Objects. It changes all versions in one commit. After a conflict, it changes each version
-// in its own transaction.
+// Apply implements lifecycle.Objects.
 func (s *lifecycleStore) Apply(
 	ctx context.Context, in *lifecycle.Bucket, items []lifecycle.Item,
-) (lifecycle.Result, error) {
+) (done lifecycle.Result, failure error) {
 	b, err := s.catalog.sameBucket(ctx, in.Name, in.ID)
 	if err != nil {
-		return lifecycle.Result{}, err
-	}
-	done, err := s.applyAtomically(ctx, b, items)
-	if !errors.Is(err, kv.ErrConditionFailed) {
 		return done, err
 	}
-	for _, item := range items {
-		var result lifecycle.Result
-		var acts []LifecycleAction
-		err := s.writer.change(ctx, b, item.Key, func(tx *keyTx) (err error) {
-			result, err = tx.applyLifecycle(item)
-			acts = tx.lifecycleActions
+	outcomes := make([]struct {
+		keyChange
+		result  lifecycle.Result
+		actions []LifecycleAction
+	}, len(items))
+	changes := make([]*keyChange, len(items))
+	for i, item := range items {
+		o := &outcomes[i]
+		o.key, changes[i] = item.Key, &o.keyChange
+		o.fn = func(tx *keyTx) (err error) {
+			o.result, err = tx.applyLifecycle(item)
+			o.actions = tx.lifecycleActions
 			return err
-		})
+		}
+	}
+	s.writer.changeAll(ctx, b, changes, 1)
+	for _, o := range outcomes {
 		switch {
-		case err == nil:
-			done.Add(result)
-			s.report(acts...)
-		case isProtected(err):
+		case o.err == nil:
+			done.Add(o.result)
+			s.report(o.actions...)
+		case isProtected(o.err):
 			done.Kept++
 		default:
-			return done, err
+			failure = cmp.Or(failure, o.err)
 		}
 	}
-	return done, nil
-}
-
-// applyAtomically changes the versions of items in one commit, which is conditioned on all their rows.
-func (s *lifecycleStore) applyAtomically(
-	ctx context.Context, b *bucket, items []lifecycle.Item,
-) (lifecycle.Result, error) {
-	var all kv.Batch
-	var done lifecycle.Result
-	var acts []LifecycleAction
-	enqueued := 0
-	all.IfRevision(b.stateRow, b.revision)
-	txs := make([]keyTx, len(items))
-	var reading errgroup.Group
-	for i, item := range items {
-		txs[i] = keyTx{
-			writer: s.writer, ctx: ctx, b: b, key: item.Key, row: rows.ObjectKey(b.ID, item.Key), now: kv.TimeOf(s.kv),
-		}
-		reading.Go(txs[i].readCurrent) // a database serves concurrent reads in one transaction
-	}
-	if err := reading.Wait(); err != nil {
-		return lifecycle.Result{}, err
-	}
-	for i, item := range items {
-		tx := &txs[i]
-		result, err := tx.applyLifecycle(item)
-		switch {
-		case errors.Is(err, errNoChange):
-			continue
-		case isProtected(err):
-			done.Kept++
-			continue
-		case err != nil:
-			return lifecycle.Result{}, err
-		}
-		if err := s.writer.bodies.cold.Enqueue(ctx, &tx.batch, b.ID, tx.key); err != nil {
-			return lifecycle.Result{}, err
-		}
-		done.Add(result)
-		all.IfRevision(tx.row, tx.curRev)
-		tx.addCounters()
-		enqueued += tx.enqueued
-		acts = append(acts, tx.lifecycleActions...)
-		all.Conds = append(all.Conds, tx.batch.Conds...)
-		for _, o := range tx.batch.Ops {
-			// A commit may change a key only once, so Add merges the deltas of each counter.
-			if o.Kind == kv.OpAdd {
-				all.Add(o.Key, o.Delta)
-			} else {
-				all.Ops = append(all.Ops, o)
-			}
-		}
-	}
-	if len(all.Ops) == 0 {
-		return done, nil
-	}
-	if _, err := s.kv.Commit(ctx, b.shards.Of(items[0].Key), &all); err != nil {
-		return lifecycle.Result{}, err
-	}
-	s.outbox.Committed(enqueued)
-	s.report(acts...)
-	return done, nil
+	return done, failure
 }
 
 var errNotReplicated = errors.New("object: a replication destination lacks the version")
@@ -181,12 +118,11 @@ func (tx *keyTx) applyLifecycle(item lifecycle.Item) (lifecycle.Result, error) {
 	r, row := tx.cur, tx.row
 	if item.Noncurrent {
 		row = rows.VersionKey(tx.b.ID, tx.key, item.ID)
-		noncurrent, _, rev, err := tx.writer.index.readVersion(tx.ctx, tx.b, tx.key, row)
+		noncurrent, err := tx.readNoncurrent(row)
 		if noncurrent == nil || err != nil {
 			return lifecycle.Result{}, cmp.Or(err, errNoChange)
 		}
 		r = noncurrent
-		tx.batch.IfRevision(row, rev)
 	}
 	if waits, err := tx.awaitsReplication(r); waits || err != nil {
 		return lifecycle.Result{}, cmp.Or(err, errNotReplicated)

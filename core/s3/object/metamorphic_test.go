@@ -167,8 +167,10 @@ func (p *program) op() {
 		p.put()
 	case n < 40:
 		p.get()
-	case n < 52:
+	case n < 48:
 		p.delete()
+	case n < 52:
+		p.deleteMany()
 	case n < 60:
 		p.copy()
 	case n < 66:
@@ -308,14 +310,35 @@ func (p *program) checkObject(key string, v *mversion, got []byte, res *object.G
 	}
 }
 
+func (p *program) deleteInput(key string) object.DeleteInput {
+	return object.DeleteInput{Bucket: "bkt", Key: key, VersionID: p.version(key), BypassGovernance: p.r.IntN(2) == 0}
+}
+
 func (p *program) delete() {
-	key := p.key()
-	version := p.version(key)
-	p.say("delete %q version %q", key, version)
-	bypass := p.r.IntN(2) == 0
-	res, err := p.w.Delete(ctx, alice, &object.DeleteInput{
-		Bucket: "bkt", Key: key, VersionID: version, BypassGovernance: bypass,
-	})
+	in := p.deleteInput(p.key())
+	p.say("delete %+v", in)
+	res, err := p.w.Delete(ctx, alice, &in)
+	p.deleted(in, res, err)
+}
+
+// deleteMany deletes a list in which keys and versions repeat. The model deletes one entry after the other.
+func (p *program) deleteMany() {
+	var list []object.DeleteInput
+	for range 1 + p.r.IntN(3) {
+		key := p.key()
+		for range 1 + p.r.IntN(5) {
+			list = slices.Insert(list, p.r.IntN(len(list)+1), p.deleteInput(key))
+		}
+	}
+	for i, d := range p.w.DeleteMany(ctx, alice, "bkt", list) {
+		p.say("entry %d of delete %+v", i, list)
+		p.deleted(list[i], &d.DeleteResult, d.Err)
+	}
+}
+
+// deleted applies a delete to the model, and compares the outcome.
+func (p *program) deleted(in object.DeleteInput, res *object.DeleteResult, err error) {
+	key, version, bypass := in.Key, in.VersionID, in.BypassGovernance
 	v := p.m.find(key, version)
 	if version != "" && v != nil && (v.held || v.governed && !bypass) {
 		wantErr(p.t, err, errs.Denied, object.AccessDenied)

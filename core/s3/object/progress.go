@@ -4,7 +4,8 @@ import "context"
 
 type progressKey struct{}
 
-// WithProgress returns a context with which a copy calls progress for each blob that it writes.
+// WithProgress returns a context with which a copy calls progress for each blob that it writes, and DeleteMany
+// for each batch.
 func WithProgress(ctx context.Context, progress func()) context.Context {
 	return context.WithValue(ctx, progressKey{}, progress)
 }

@@ -178,11 +178,16 @@ func (tx *keyTx) enqueueReplica(r *record, d *rows.Detail, rule *bucketconfig.Re
 
 // enqueueOrdered adds the entries of tx.ordered to the batch.
 func (tx *keyTx) enqueueOrdered() error {
+	ends := map[outbox.Queue]time.Time{}
 	for i := range tx.ordered {
 		e := &tx.ordered[i]
-		end, err := tx.writer.outbox.End(tx.ctx, tx.shard(), e.Queue)
-		if err != nil {
-			return err
+		end, known := ends[e.Queue]
+		if !known {
+			var err error
+			if end, err = tx.writer.outbox.End(tx.ctx, tx.shard(), e.Queue); err != nil {
+				return err
+			}
+			ends[e.Queue] = end
 		}
 		e.EnqueueAt(&tx.batch, end.Add(time.Duration(i)), &e.Outbox)
 		tx.enqueued++

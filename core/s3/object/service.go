@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/compat"
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/s3/object/bloblease"
@@ -131,6 +133,7 @@ func (s *Service) connectStorage(cfg *Config, shards *rows.ShardMap) {
 		kv: s.kv, catalog: s.catalog, index: s.index, access: s.access, keyring: s.keyring, bodies: s.bodies,
 		quotas: s.Quotas, leases: s.Leases, outbox: s.outbox,
 		dialect: s.dialect, grace: cfg.Grace, minPartSize: cfg.MinPartSize,
+		batches: controller.NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/2), controller.SpareSlots),
 	}
 	s.Imports = &ImportService{s.writer}
 	s.Cold = cold.New(cold.Config{
@@ -144,7 +147,7 @@ func (s *Service) connectStorage(cfg *Config, shards *rows.ShardMap) {
 func (s *Service) connectWorkers(cfg *Config, shards *rows.ShardMap) *replication.Worker {
 	s.Collector = collector.New(s.kv, shards, s.Leases, cfg.Grace)
 	s.Scrubber = newScrubber(s, cfg)
-	s.lifecycleStore = &lifecycleStore{kv: s.kv, catalog: s.catalog, writer: s.writer, outbox: s.outbox}
+	s.lifecycleStore = &lifecycleStore{catalog: s.catalog, writer: s.writer}
 	s.Lifecycle = lifecycle.New(lifecycle.Config{
 		Store: s.kv, Shards: shards, Objects: s.lifecycleStore, Day: s.day, Tally: cfg.Tally,
 		Logger: cfg.Logger, Controllers: cfg.Controllers,

@@ -2,7 +2,6 @@ package object
 
 import (
 	"bytes"
-	"errors"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
@@ -102,11 +101,10 @@ func (tx *keyTx) deleteOldNullVersion(id rows.VersionID, who *iam.Principal, act
 		return nil
 	}
 	row := rows.VersionKey(tx.b.ID, tx.key, id)
-	r, _, rev, err := tx.writer.index.readVersion(tx.ctx, tx.b, tx.key, row)
+	r, err := tx.readNoncurrent(row)
 	if err != nil {
 		return err
 	}
-	tx.batch.IfRevision(row, rev)
 	if r == nil { // it was deleted since; the record keeps its version ID, which does no harm
 		return nil
 	}
@@ -143,14 +141,13 @@ func (tx *keyTx) remove() error {
 // removeNoncurrent permanently deletes a noncurrent version. found is false if it does not exist.
 func (tx *keyTx) removeNoncurrent(id rows.VersionID, check func(r *record) error) (r *record, found bool, err error) {
 	row := rows.VersionKey(tx.b.ID, tx.key, id)
-	r, _, rev, err := tx.writer.index.readVersion(tx.ctx, tx.b, tx.key, row)
+	r, err = tx.readNoncurrent(row)
 	if err != nil || r == nil {
 		return nil, false, err
 	}
 	if err := check(r); err != nil {
 		return nil, false, err
 	}
-	tx.batch.IfRevision(row, rev)
 	tx.batch.Delete(row)
 	return r, true, tx.releaseVersion(r)
 }
@@ -161,22 +158,33 @@ func (tx *keyTx) latestNoncurrent() (*record, []byte, kv.Index, error) {
 	if tx.b.Versioning == VersioningOff {
 		return nil, nil, 0, nil
 	}
-	var r *record
-	var row []byte
+	var data, row []byte
 	var rev kv.Index
-	err := kv.Read(tx.ctx, tx.writer.kv, tx.shard(), func(view kv.View) (err error) {
-		lower := rows.KeyPrefix(rows.FamVersion, tx.b.ID, tx.key, 0)
-		it := view.Scan(kv.ScanOptions{Lower: lower, Upper: rows.KeyEnd(rows.FamVersion, tx.b.ID, tx.key), Expect: 1})
-		if it.First() {
-			r, row, rev = &record{}, bytes.Clone(it.Key()), it.Revision()
-			err = r.Decode(bytes.Clone(it.Value()))
+	lower := rows.KeyPrefix(rows.FamVersion, tx.b.ID, tx.key, 0)
+	bounds := kv.ScanOptions{Lower: lower, Upper: rows.KeyEnd(rows.FamVersion, tx.b.ID, tx.key), Expect: 1}
+	err := kv.Read(tx.ctx, tx.writer.kv, tx.shard(), func(view kv.View) error {
+		it := view.Scan(bounds)
+		for ok := it.First(); ok; ok = it.Next() {
+			if _, changed := tx.earlier.pending(it.Key()); !changed {
+				data, row, rev = bytes.Clone(it.Value()), bytes.Clone(it.Key()), it.Revision()
+				break
+			}
 		}
-		return errors.Join(err, it.Close())
+		return it.Close()
 	})
-	if err != nil {
+	if tx.earlier != nil {
+		// An earlier change in the same commit may have made a newer version noncurrent.
+		for _, op := range tx.earlier.batch.Ops {
+			if op.Kind == kv.OpPut && bytes.HasPrefix(op.Key, lower) && (row == nil || bytes.Compare(op.Key, row) < 0) {
+				data, row = op.Value, op.Key
+			}
+		}
+	}
+	if err != nil || row == nil {
 		return nil, nil, 0, err
 	}
-	return r, row, rev, nil
+	r := &record{}
+	return r, row, rev, r.Decode(data)
 }
 
 // releaseVersion deletes all rows of a version except its record, and updates the counters. Garbage collection deletes

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/compat"
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/s3/object/bloblease"
@@ -36,6 +37,10 @@ type writer struct {
 	grace       time.Duration
 	minPartSize int64
 	keyLocks    stripes // for writers of one key, used after conflicts
+	// batches limits the batches of changeAll that are in progress, with fair queuing by bucket. Batches of one bucket
+	// are applied one at a time anyway. More of them at once would only make other requests wait for the CPUs and for
+	// the shard.
+	batches *controller.FairSemaphore
 	// replacing records whether this node's last write to a bucket overwrote a key; see changeNewKey. It is indexed by
 	// the low byte of the bucket ID.
 	replacing [256]atomic.Bool
@@ -51,8 +56,8 @@ func (wr *writer) change(ctx context.Context, b *bucket, key string, fn func(tx 
 			mu.Lock()
 			defer mu.Unlock()
 		}
-		tx := keyTx{writer: wr, ctx: ctx, b: b, key: key, row: rows.ObjectKey(b.ID, key), now: kv.TimeOf(wr.kv)}
-		tx.batch.Conds, tx.batch.Ops = tx.buffers.conds[:0], tx.buffers.ops[:0]
+		var tx keyTx
+		tx.begin(ctx, wr, b, key)
 		if err := tx.readCurrent(); err != nil {
 			return err
 		}

@@ -1,0 +1,72 @@
+package quick
+
+import (
+	"crypto/md5"
+	"encoding/base64"
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
+	"github.com/aureole-cloud/aureole/integration/tenant"
+)
+
+// roundTrip is the time of a round trip between the nodes of a distant cluster. Nothing else takes much virtual time.
+const roundTrip = 20 * time.Millisecond
+
+// distantCluster returns a client for each node of a cluster with the versioned bucket "files".
+func distantCluster(t *testing.T, cloud *cloudtest.Cloud) (clients []*client) {
+	for _, node := range cloud.StartCluster(3) {
+		clients = append(clients, newClient(t, node))
+	}
+	clients[0].must(s3("PUT", "/files", ""))
+	clients[0].must(s3("PUT", "/files?versioning",
+		"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"))
+	cloud.Network.Delay(func(from, to netip.Addr) time.Duration {
+		if from == to || from == cloud.Client.IP || to == cloud.Client.IP {
+			return 0
+		}
+		return roundTrip / 2
+	})
+	return clients
+}
+
+// roundTrips returns the number of round trips between nodes that a call waits for.
+func (c *client) roundTrips(call tenant.Call) (int, tenant.Body) {
+	started := time.Now()
+	body := c.must(call)
+	return int(time.Since(started).Round(roundTrip) / roundTrip), body
+}
+
+func deleteObjects(bucket, entries string) tenant.Call {
+	body := "<Delete>" + entries + "</Delete>"
+	sum := md5.Sum([]byte(body))
+	return s3("POST", "/"+bucket+"?delete", body).With("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
+}
+
+func TestDeleteObjectsNeedsFewRoundTripsThroughAnyNode(t *testing.T) {
+	t.Parallel()
+	cloudtest.Run(t, func(t *testing.T, cloud *cloudtest.Cloud) {
+		clients := distantCluster(t, cloud)
+		for n, c := range clients {
+			var keys, versions strings.Builder
+			for i := range 1000 {
+				fmt.Fprintf(&keys, "<Object><Key>%04d</Key></Object>", i)
+			}
+			creating, created := c.roundTrips(deleteObjects("files", keys.String()))
+			for i, id := range created.Texts("DeleteMarkerVersionId") {
+				fmt.Fprintf(&versions, "<Object><Key>%04d</Key><VersionId>%s</VersionId></Object>", i, id)
+			}
+			// The next node may not know yet that the markers are committed.
+			removing, removed := clients[(n+1)%3].roundTrips(deleteObjects("files", versions.String()))
+			t.Logf("node %d: %d and %d round trips", n, creating, removing)
+			if got := len(removed.Texts("DeleteMarker")); got != 1000 || max(creating, removing) > 15 {
+				t.Errorf("%d delete markers were created in %d round trips and removed in %d, want 1000 in at most 15",
+					got, creating, removing)
+			}
+			c.want(s3("GET", "/files?versions", ""), "Key")
+		}
+	})
+}
