@@ -143,7 +143,9 @@ func TestLongScansOutliveAView(t *testing.T) {
 			t.Errorf("the listing is %+v, want the two objects around the delete markers", page)
 		}
 		testutil.Must(t, w.scrub())
-		w.putRules("bkt", bucketconfig.LifecycleRule{Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}})
+		w.putRules("bkt", bucketconfig.LifecycleRule{
+			Transitions: []bucketconfig.Transition{{Days: new(1), Class: "GLACIER"}},
+		})
 		if r := w.pass(); r.Versions != 602 {
 			t.Errorf("a lifecycle pass has examined %d versions, want 602", r.Versions)
 		}

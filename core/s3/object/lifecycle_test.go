@@ -113,8 +113,8 @@ func TestLifecycleExpiresOnlyMatchingObjects(t *testing.T) {
 				}, Expiration: expire,
 			},
 		)
-		if r := w.pass(); r.Expired != 5 || r.Versions != 9 {
-			t.Errorf("lifecycle pass = %+v, want 5 of 9 versions expired", r)
+		if r := w.pass(); r.Expired != 5 || r.Versions != 8 {
+			t.Errorf("lifecycle pass = %+v, want 5 expired of the 8 versions with the rules' prefixes", r)
 		}
 		wantList(t, w.versionsOf("bkt"), "b/edge latest", "c/other latest", "c/plain latest", "keep latest")
 		if r := w.pass(); r.Expired != 0 {
@@ -442,6 +442,49 @@ func TestLifecycleDefaultMinimum(t *testing.T) {
 			res := testutil.MustGet(w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "small"}))(t)
 			if res.StorageClass != c.want {
 				t.Errorf("%s: %q, want %q", name, res.StorageClass, c.want)
+			}
+		}
+	})
+}
+
+func TestLifecycleReadsOnlyWhatItsRulesConcern(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.versioned("bkt")
+		// The prefix "b\x00" has more due versions than fit into a chunk.
+		for prefix, keys := range map[string]int{"a": 5, "b": 7, "b\x00": 300, "c": 11, "d": 13} {
+			for i := range keys {
+				w.put("bkt", fmt.Sprint(prefix, i), nil)
+				w.put("bkt", fmt.Sprint(prefix, i), nil)
+			}
+			w.begin(prefix, nil)
+		}
+		time.Sleep(72 * time.Hour)
+		under := func(prefix string, r bucketconfig.LifecycleRule) bucketconfig.LifecycleRule {
+			r.Filter = &bucketconfig.Filter{Prefix: &prefix}
+			return r
+		}
+		abort := bucketconfig.LifecycleRule{AbortDays: new(1)}
+		prune := bucketconfig.LifecycleRule{Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}}
+		for _, c := range []struct {
+			rules []bucketconfig.LifecycleRule
+			want  lifecycle.Result
+		}{
+			{[]bucketconfig.LifecycleRule{under("tmp/", expireAll)}, lifecycle.Result{}},
+			{[]bucketconfig.LifecycleRule{under("b", abort)}, lifecycle.Result{Versions: 2, Aborted: 2}},
+			{[]bucketconfig.LifecycleRule{abort}, lifecycle.Result{Versions: 3, Aborted: 3}},
+			{
+				[]bucketconfig.LifecycleRule{
+					under("d", prune), under("d1", prune), under("b\x00", prune), under("a", prune),
+					under("c", expireAll),
+				},
+				lifecycle.Result{Versions: 5 + 300 + 13 + 11, Noncurrent: 5 + 300 + 13, Expired: 11},
+			},
+		} {
+			w.putRules("bkt", c.rules...)
+			c.want.Buckets = 1
+			if got := w.pass(); got != c.want {
+				t.Errorf("a pass with %d rules has the result %+v, want %+v", len(c.rules), got, c.want)
 			}
 		}
 	})

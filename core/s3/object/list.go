@@ -93,8 +93,7 @@ func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (
 
 // listSpan returns the options for a scan over the current versions of the keys with the given prefix.
 func listSpan(b rows.BucketID, prefix, delimiter string, max int) kv.ScanOptions {
-	lower := rows.ObjectKey(b, prefix)
-	o := kv.ScanOptions{Lower: lower, Upper: keys.PrefixEnd(lower)}
+	o := rows.PrefixSpan(rows.FamObject, b, prefix)
 	if delimiter == "" {
 		o.Expect = max + 1 // one more tells whether the page is truncated
 	}

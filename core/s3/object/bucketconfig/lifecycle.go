@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -260,6 +261,35 @@ func (a *Action) consider(c *Lifecycle, r *LifecycleRule, v *Version, name strin
 		return
 	}
 	a.Move, a.Class = true, class
+}
+
+// ActsOnCurrent reports whether the rule has an action for current versions.
+func (r *LifecycleRule) ActsOnCurrent() bool { return r.Expiration != nil || len(r.Transitions) > 0 }
+
+// ActsOnNoncurrent reports whether the rule has an action for noncurrent versions.
+func (r *LifecycleRule) ActsOnNoncurrent() bool {
+	return r.Noncurrent != nil || len(r.NoncurrentTransitions) > 0
+}
+
+// ActsOnUploads reports whether the rule aborts multipart uploads.
+func (r *LifecycleRule) ActsOnUploads() bool { return r.AbortDays != nil }
+
+// Prefixes returns the key prefixes of the enabled rules for which acts reports true. They are sorted, and none begins
+// with another.
+func (c *Lifecycle) Prefixes(acts func(*LifecycleRule) bool) (outermost []string) {
+	var all []string
+	for i := range c.Rules {
+		if r := &c.Rules[i]; r.Enabled && acts(r) {
+			all = append(all, r.prefix())
+		}
+	}
+	slices.Sort(all)
+	for _, prefix := range all {
+		if len(outermost) == 0 || !strings.HasPrefix(prefix, outermost[len(outermost)-1]) {
+			outermost = append(outermost, prefix)
+		}
+	}
+	return outermost
 }
 
 // Tagged reports whether any rule filters by tags.

@@ -147,35 +147,65 @@ func (p *pass) save(ctx context.Context) error {
 }
 
 // scan reads the next chunk. It returns the items that are due in it, and the row where the next chunk begins, which is
-// nil at the end of the phase.
+// nil at the end of the phase. It reads only the prefixes of the rules that have an action for the phase.
 func (p *pass) scan(ctx context.Context, b *Bucket) (items []Item, next []byte, err error) {
-	fam, examine := byte(rows.FamVersion), p.noncurrent
+	fam, acts, examine := byte(rows.FamVersion), (*bucketconfig.LifecycleRule).ActsOnNoncurrent, p.noncurrent
 	switch p.state.Phase {
 	case phaseCurrent:
-		fam, examine = rows.FamObject, p.current
+		fam, acts, examine = rows.FamObject, (*bucketconfig.LifecycleRule).ActsOnCurrent, p.current
 	case phaseUploads:
-		fam, examine = rows.FamUpload, p.upload
+		fam, acts, examine = rows.FamUpload, (*bucketconfig.LifecycleRule).ActsOnUploads, p.upload
+	}
+	spans := remainingSpans(fam, b.ID, b.Rules.Prefixes(acts), p.state.Row)
+	if len(spans) == 0 {
+		return nil, nil, nil
 	}
 	err = b.Shards.Read(ctx, p.w.cfg.Store, func(view kv.View) (err error) {
-		started := time.Now()
-		it := view.Scan(rows.Span(fam, b.ID, p.state.Row))
-		ok := it.First()
-		for read, late := 0, false; ok && err == nil && read < chunkRows && len(items) < chunkItems && !late; read++ {
-			p.done.Versions++
-			p.chunkBegins = read == 0
-			var item Item
-			var due bool
-			if item, due, err = examine(view, b, it); due && err == nil {
-				items = append(items, item)
+		started, read := time.Now(), 0
+		full := func() bool {
+			return read == chunkRows || len(items) == chunkItems || time.Since(started) > kv.ReadBudget
+		}
+		for i, span := range spans {
+			if i > 0 && full() {
+				next = span.Lower
+				return nil
 			}
-			ok, late = it.Next(), time.Since(started) > kv.ReadBudget
+			it := view.Scan(span)
+			for ok := it.First(); ok && err == nil; ok = it.Next() {
+				if read > 0 && full() {
+					next = bytes.Clone(it.Key())
+					break
+				}
+				p.done.Versions++
+				p.chunkBegins = read == 0
+				read++
+				var item Item
+				var due bool
+				if item, due, err = examine(view, b, it); due && err == nil {
+					items = append(items, item)
+				}
+			}
+			if err = errors.Join(err, it.Close()); err != nil || next != nil {
+				return err
+			}
 		}
-		if ok && err == nil {
-			next = bytes.Clone(it.Key())
-		}
-		return errors.Join(err, it.Close())
+		return nil
 	})
 	return items, next, err
+}
+
+// remainingSpans returns the rows of a family whose keys have one of the sorted prefixes, from the row from on.
+func remainingSpans(fam byte, b rows.BucketID, prefixes []string, from []byte) (spans []kv.ScanOptions) {
+	for _, prefix := range prefixes {
+		span := rows.PrefixSpan(fam, b, prefix)
+		if bytes.Compare(from, span.Lower) > 0 {
+			span.Lower = from
+		}
+		if bytes.Compare(span.Lower, span.Upper) < 0 {
+			spans = append(spans, span)
+		}
+	}
+	return spans
 }
 
 func (p *pass) current(_ kv.View, b *Bucket, it kv.Iterator) (Item, bool, error) {

@@ -81,3 +81,12 @@ func Span(fam byte, b BucketID, lower []byte) kv.ScanOptions {
 	}
 	return kv.ScanOptions{Lower: lower, Upper: keys.PrefixEnd(p)}
 }
+
+// PrefixSpan returns the options for a scan over the rows of a family and a bucket whose object keys have a prefix.
+func PrefixSpan(fam byte, b BucketID, prefix string) kv.ScanOptions {
+	lower := ObjectKey(b, prefix)
+	if fam != FamObject {
+		lower = keys.AppendStringPrefix(BucketPrefix(fam, b), prefix)
+	}
+	return kv.ScanOptions{Lower: lower, Upper: keys.PrefixEnd(lower)}
+}
