@@ -58,3 +58,16 @@ func TestBackgroundWritesAreMetered(t *testing.T) {
 		c.wantUsage("Requests-Tier1", requests)
 	})
 }
+
+func TestEmptyBucketsHaveNoStorageMetrics(t *testing.T) {
+	t.Parallel()
+	cloudtest.Run(t, func(t *testing.T, cloud *cloudtest.Cloud) {
+		c := newClient(t, cloud.Start())
+		c.must(s3("PUT", "/empty", ""))
+		c.must(s3("PUT", "/used", ""))
+		c.must(s3("PUT", "/used/key", "data"))
+		time.Sleep(2 * time.Minute)
+		c.await(api("monitoring:ListMetrics", `{"Namespace":"AWS/S3","MetricName":"NumberOfObjects"}`),
+			"Value", "used", "AllStorageTypes")
+	})
+}

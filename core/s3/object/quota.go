@@ -3,13 +3,13 @@ package object
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -227,12 +227,18 @@ func (s *QuotaService) Space(ctx context.Context, bucket string) (used, availabl
 func (s *QuotaService) EachUsage(
 	ctx context.Context, from string, limit int, found func(*Bucket, Usage),
 ) (next string, _ error) {
-	names, err := s.catalog.bucketNames(ctx, []byte(rows.CtlName))
+	var names []string
+	err := kv.Read(ctx, s.kv, kv.Control, func(view kv.View) error {
+		it := view.Scan(kv.ScanOptions{Lower: rows.NameKey(from), Upper: keys.PrefixEnd([]byte(rows.CtlName))})
+		for ok := it.First(); ok && len(names) <= limit; ok = it.Next() {
+			names = append(names, string(it.Key()[len(rows.CtlName):]))
+		}
+		return it.Close()
+	})
 	if err != nil {
 		return from, err
 	}
-	first, _ := slices.BinarySearch(names, from)
-	for n, name := range names[first:] {
+	for n, name := range names {
 		if n == limit {
 			return name, nil
 		}

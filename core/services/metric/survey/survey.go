@@ -62,7 +62,8 @@ func (s *Survey) lostHosts(ctx context.Context, minute time.Time) error {
 	return err
 }
 
-// buckets records each bucket's size and object count once an hour, for up to bucketsPerMinute buckets per call.
+// buckets records each bucket's size and object count once an hour, for up to bucketsPerMinute buckets per call. As at
+// AWS, an empty bucket has no such metrics, so it costs no writes.
 func (s *Survey) buckets(ctx context.Context, minute time.Time) (err error) {
 	if s.next == "" {
 		if minute.Truncate(time.Hour).Equal(s.hour) {
@@ -71,6 +72,9 @@ func (s *Survey) buckets(ctx context.Context, minute time.Time) (err error) {
 		s.hour = minute.Truncate(time.Hour)
 	}
 	s.next, err = s.Buckets.EachUsage(ctx, s.next, bucketsPerMinute, func(b *object.Bucket, u object.Usage) {
+		if u.Versions == 0 && u.UploadBytes == 0 {
+			return
+		}
 		record := func(storageType string, v metric.Value) {
 			source := metric.SourceOf(b.Owner.AccountID, "AWS/S3", "BucketName", b.Name)
 			source.Dimensions = append(source.Dimensions, metric.Dimension{Name: "StorageType", Value: storageType})
