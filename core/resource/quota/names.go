@@ -42,6 +42,8 @@ var (
 	Objects = common("objects", Unlimited, "QuotaExceeded")
 	// Bytes counts objects, unfinished uploads, snapshots and images together.
 	Bytes = common("bytes", Unlimited, "QuotaExceeded")
+	// Buckets counts the buckets. Package object enforces it with a counter of its own.
+	Buckets = common("buckets", 10_000, "TooManyBuckets")
 	// Uploads counts the unfinished multipart uploads in all buckets.
 	Uploads = common("uploads", Unlimited, "QuotaExceeded")
 
@@ -76,9 +78,9 @@ type Names []Name
 // Common returns the quotas of this package.
 func Common() Names {
 	return Names{
-		Objects, Bytes, Uploads, SnapshotBytes, ImageBytes, VolumeBytes, SavedMemoryBytes, ScratchBytes, Instances,
-		VCPUs, Volumes, Snapshots, Images, ImportTasks, ExportTasks, SnapshotCopies, MetricSeries, MetricBytes,
-		RetentionDays, RecordBytes, CallRate, ConcurrentCalls,
+		Objects, Bytes, Uploads, Buckets, SnapshotBytes, ImageBytes, VolumeBytes, SavedMemoryBytes, ScratchBytes,
+		Instances, VCPUs, Volumes, Snapshots, Images, ImportTasks, ExportTasks, SnapshotCopies, MetricSeries,
+		MetricBytes, RetentionDays, RecordBytes, CallRate, ConcurrentCalls,
 	}
 }
 

@@ -21,6 +21,10 @@ func (s *QuotaService) meterAccounts() {
 		sum, err := s.AccountUsage(ctx, account)
 		return sum.Uploads, err
 	})
+	s.accounts.AddMeter(quota.Buckets, func(ctx context.Context, account string) (int64, error) {
+		n, err := s.BucketCount(ctx, account)
+		return int64(n), err
+	})
 	s.accounts.AddMeter(quota.Bytes, func(ctx context.Context, account string) (int64, error) {
 		sum, err := s.AccountUsage(ctx, account)
 		return sum.quota().Bytes, err

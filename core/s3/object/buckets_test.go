@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
@@ -166,7 +167,8 @@ func TestDeleteBucketAbortsUploads(t *testing.T) {
 }
 
 func TestBucketLimitIsEnforced(t *testing.T) {
-	w := newWorld(t, outside, func(c *object.Config) { c.MaxBuckets = 2 })
+	w := newWorld(t, outside)
+	testutil.Must(t, w.accounts.Set(ctx, alice.AccountID, quota.Limits{quota.Buckets: 2}))
 	for round := range 3 {
 		w.bucket("b-1")
 		w.bucket("b-2")
@@ -183,6 +185,14 @@ func TestBucketLimitIsEnforced(t *testing.T) {
 	}
 	_, err := w.Buckets.HeadBucket(ctx, alice, "b-3")
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
+
+	testutil.Must(t, w.accounts.Set(ctx, alice.AccountID, quota.Limits{quota.Buckets: quota.Unlimited}))
+	for i := range 3 {
+		w.bucket(fmt.Sprint("b-", i))
+	}
+	if used := testutil.MustGet(w.accounts.Used(ctx, alice.AccountID, quota.Buckets))(t); used != 3 {
+		t.Errorf("the quota's usage is %d, want 3 buckets", used)
+	}
 }
 
 func TestListBuckets(t *testing.T) {

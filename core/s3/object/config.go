@@ -58,7 +58,6 @@ type Config struct {
 	MaxUploads  int   // number of objects that may be written to blobs at once; 0 is DefaultMaxUploads
 	// time that blobs are kept for running reads after their object was deleted; 0 is DefaultGrace
 	Grace       time.Duration
-	MaxBuckets  int              // buckets per account; 0 is MaxBuckets, the S3 limit
 	MinPartSize int64            // minimum size of every part but the last; 0 is MinPartSize, the S3 limit
 	Workers     bool             // run the background work: lifecycle rules and the outbox
 	Publisher   notify.Publisher // sends notifications; if nil, there are no targets for them
@@ -109,9 +108,6 @@ func (c Config) withDefaults() Config {
 	if c.Grace == 0 {
 		c.Grace = DefaultGrace
 	}
-	if c.MaxBuckets == 0 {
-		c.MaxBuckets = MaxBuckets
-	}
 	if c.MinPartSize == 0 {
 		c.MinPartSize = MinPartSize
 	}
@@ -139,8 +135,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("object: config: inline limit %d is above %d", c.InlineLimit, maxInlineLimit)
 	case c.BlobSize < 1<<10 || c.BlobSize > blobpool.MaxBlob:
 		return fmt.Errorf("object: config: blob size %d is outside 1024 to %d", c.BlobSize, blobpool.MaxBlob)
-	case c.MaxUploads < 0, c.Grace < 0, c.MaxBuckets < 0, c.MinPartSize < 0, c.LifecycleDay < 0, c.RestoreDelay < 0:
-		return errors.New("object: config: negative limit of uploads, grace, bucket limit, part size, day or delay")
+	case c.MaxUploads < 0, c.Grace < 0, c.MinPartSize < 0, c.LifecycleDay < 0, c.RestoreDelay < 0:
+		return errors.New("object: config: negative limit of uploads, grace, part size, day or delay")
 	case c.Ownership > ObjectWriter:
 		return fmt.Errorf("object: config: unknown ownership %d", c.Ownership)
 	case c.MinimumTransition != bucketconfig.TransitionAll128K && c.MinimumTransition != bucketconfig.TransitionVaries:

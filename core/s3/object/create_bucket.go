@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/preset"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/s3/object/bloblease"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
@@ -35,7 +36,7 @@ type BucketService struct {
 	dialect     *compat.Dialect
 	region      string
 	grace       time.Duration
-	maxBuckets  int
+	quotas      *quota.Service
 	ownership   Ownership // ownership of new buckets
 	blockPublic bool      // block public access for new buckets
 	nameLocks   stripes   // serialize the creation and deletion of buckets with the same name on this node
@@ -331,7 +332,7 @@ func (s *BucketService) nameBucket(
 	b.IfAbsent(rows.NameKey(name))
 	b.IfRevision(rows.IntentKey(name), intent)
 	controlstore.AddCondition(ctx, &b)
-	b.IfCounterAtMost(rows.AccountCountKey(rec.Account), int64(s.maxBuckets))
+	b.IfCounterAtMost(rows.AccountCountKey(rec.Account), s.quotas.Limit(rec.Account, quota.Buckets))
 	b.Put(rows.NameKey(name), data)
 	b.Put(rows.AccountKey(rec.Account, name), data)
 	b.Add(rows.AccountCountKey(rec.Account), 1)

@@ -178,7 +178,7 @@ func (s *Service) connectRequests(cfg *Config, shards *rows.ShardMap, replicator
 	s.Buckets = &BucketService{
 		kv: s.kv, shards: shards, catalog: s.catalog, access: s.access, iam: cfg.IAM, leases: s.Leases,
 		log: cfg.Logger, dialect: s.dialect, region: cfg.Region, grace: cfg.Grace,
-		maxBuckets: cfg.MaxBuckets, ownership: cfg.Ownership, blockPublic: cfg.BlockPublic,
+		quotas: cfg.Quotas, ownership: cfg.Ownership, blockPublic: cfg.BlockPublic,
 	}
 	s.Configs = &ConfigService{
 		kv: s.kv, catalog: s.catalog, access: s.access, iam: cfg.IAM, kms: cfg.Keys,

@@ -20,7 +20,6 @@ const (
 	MaxListKeys     = 1000     // entries of one listing page
 	MaxDeleteKeys   = 1000     // keys of one DeleteObjects
 	MaxUserMetadata = 2 << 10  // bytes of names and values of user metadata
-	MaxBuckets      = 10000    // buckets of one account
 	MaxListBuckets  = 10000    // buckets of one ListBuckets page
 )
 
