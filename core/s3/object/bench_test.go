@@ -176,3 +176,49 @@ func BenchmarkEncrypted(b *testing.B) {
 		}
 	}
 }
+
+// BenchmarkListBehindMarkers lists the first page of a bucket in which 100,000 delete markers precede the objects. With
+// "deleted", the markers hide objects, whose former rows the metadata store must skip until it has compacted them.
+func BenchmarkListBehindMarkers(b *testing.B) {
+	for _, markers := range []string{"none", "absent", "deleted"} {
+		b.Run("markers="+markers, func(b *testing.B) {
+			w := diskWorld(b)
+			w.versioned("bkt")
+			hidden := numbered("a", 100_000)
+			fill := func(entries []object.DeleteInput) {
+				together(50, func(worker int) {
+					for i := worker; i < len(entries); i += 50 {
+						if _, err := w.tryPut("bkt", entries[i].Key, nil, object.WriteConditions{}); err != nil {
+							b.Error(err)
+						}
+					}
+				})
+			}
+			fill(numbered("z", 2000))
+			if markers == "deleted" {
+				fill(hidden)
+			}
+			if markers != "none" {
+				w.deleteAll(hidden)
+			}
+			for b.Loop() {
+				p := w.list(object.ListInput{Bucket: "bkt", MaxKeys: 1000})
+				if len(p.Entries) != 1000 {
+					b.Fatal(len(p.Entries))
+				}
+				p.Release()
+			}
+		})
+	}
+}
+
+// BenchmarkDeleteMany deletes 1,000 keys of a versioned bucket in each call.
+func BenchmarkDeleteMany(b *testing.B) {
+	w := diskWorld(b)
+	w.versioned("bkt")
+	before := w.store.Usage().Commits
+	for i := 0; b.Loop(); i++ {
+		w.deleteAll(numbered(fmt.Sprint(i, "/"), 1000))
+	}
+	b.ReportMetric(float64(w.store.Usage().Commits-before)/float64(b.N), "commits/op")
+}

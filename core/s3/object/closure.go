@@ -57,7 +57,7 @@ func (s *Service) eachPage(
 	for from := rows.BucketPrefix(family, b.ID); from != nil; {
 		bounds := rows.Span(family, b.ID, from)
 		err := b.shards.Read(ctx, s.kv, func(view kv.View) (err error) {
-			it := view.Scan(bounds)
+			it := rows.Scan(view, bounds)
 			ok := it.First()
 			for n := 0; ok && n < rowsPerPage && err == nil; n, ok = n+1, it.Next() {
 				key := string(it.Key()[len(rows.ObjectKey(b.ID, "")):])

@@ -2,7 +2,6 @@ package object
 
 import (
 	"context"
-	"errors"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
@@ -188,12 +187,8 @@ func (tx *keyTx) deleteVersion(res *DeleteResult, version string, want rows.Vers
 	}
 	// The version is really absent only if the current version has not changed. Otherwise it may have become the
 	// current one in between.
-	v, err := tx.writer.kv.Get(tx.ctx, tx.shard(), tx.row)
-	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+	if err := tx.checkCurrent(); err != nil {
 		return err
-	}
-	if v.Revision != tx.curRev {
-		return errAgain
 	}
 	if err := cond.checkDelete(tx.key, nil); err != nil {
 		return err

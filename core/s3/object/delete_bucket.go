@@ -64,7 +64,7 @@ func (s *BucketService) checkEmpty(ctx context.Context, b *bucket) error {
 }
 
 func checkEmptyIn(view kv.View, b *bucket) error {
-	for _, fam := range [...]byte{rows.FamObject, rows.FamVersion} {
+	for _, fam := range [...]byte{rows.FamObject, rows.FamMarker, rows.FamVersion} {
 		it := view.Scan(rows.Span(fam, b.ID, nil))
 		some := it.First()
 		if err := it.Close(); err != nil {

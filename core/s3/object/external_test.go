@@ -138,6 +138,7 @@ func TestLongScansOutliveAView(t *testing.T) {
 		}
 		w.put("bkt", "a", nil)
 		w.put("bkt", "z", nil)
+		w.storeMarkersAmongObjects("bkt")
 		db.RowDelay = 100 * time.Millisecond
 		if page := w.list(object.ListInput{Bucket: "bkt", MaxKeys: 9}); len(page.Entries) != 2 || page.Truncated {
 			t.Errorf("the listing is %+v, want the two objects around the delete markers", page)

@@ -241,7 +241,7 @@ func (s *ImportService) List(ctx context.Context, bucket string, source uint64, 
 		return page, invalidArgument("The position is not in this bucket.")
 	}
 	err = s.writer.catalog.read(ctx, b, func(view kv.View) (err error) {
-		it := view.Scan(rows.Span(family, b.ID, from))
+		it := rows.Scan(view, rows.Span(family, b.ID, from))
 		for n, ok := 0, it.First(); ok && err == nil; n, ok = n+1, it.Next() {
 			if n == MaxListKeys {
 				page.Next = bytes.Clone(it.Key())

@@ -2,6 +2,7 @@ package object
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -40,7 +41,7 @@ func (ix *index) find(ctx context.Context, b *bucket, key, version string) (foun
 		if want, err = ix.resolve(ctx, b, key, version); err != nil {
 			return found{}, err
 		} else if want == own {
-			return found{}, ix.absent(ctx, b, key, version)
+			return found{}, cmp.Or(ix.catalog.checkBucketExists(ctx, b), noSuchVersion(key, version))
 		}
 	}
 	return ix.findID(ctx, b, key, version, want)
@@ -68,9 +69,8 @@ func (ix *index) resolve(ctx context.Context, b *bucket, key, version string) (i
 
 // findID is find for a version ID that resolves to want.
 func (ix *index) findID(ctx context.Context, b *bucket, key, version string, want rows.VersionID) (found, error) {
-	row := rows.ObjectKey(b.ID, key)
 	for last := kv.Index(0); ; {
-		v, err := ix.kv.Get(ctx, b.shards.Of(key), row)
+		v, _, err := ix.current(ctx, b, key)
 		if err != nil && !errors.Is(err, kv.ErrNotFound) {
 			return found{}, err
 		}
@@ -102,11 +102,45 @@ func (ix *index) findID(ctx context.Context, b *bucket, key, version string, wan
 		}
 		// A version may have become noncurrent, or current again, between the two reads. So it is absent only if the
 		// row has not changed.
-		if version == "" || v.Revision == last {
-			return found{}, ix.absent(ctx, b, key, version)
+		if version != "" && v.Revision != last {
+			last = v.Revision
+			continue
 		}
-		last = v.Revision
+		now, err := ix.catalog.refresh(ctx, b)
+		if err != nil {
+			return found{}, err
+		}
+		if b.Versioning != VersioningOff || now.Versioning == VersioningOff {
+			return found{}, notFound(key, version)
+		}
+		b = now // versioning has begun, so the key may have a delete marker
 	}
+}
+
+// current returns the current version of a key and its row, or kv.ErrNotFound. It finds delete markers only if b has or
+// had versioning.
+func (ix *index) current(ctx context.Context, b *bucket, key string) (v kv.Value, row []byte, err error) {
+	v, row, err = ix.probe(ctx, b, key)
+	if b.Versioning == VersioningOff || !errors.Is(err, kv.ErrNotFound) {
+		return v, row, err
+	}
+	err = kv.Read(kv.WithLocalReads(ctx), ix.kv, b.shards.Of(key), func(view kv.View) (err error) {
+		v, row, err = rows.GetCurrent(view, b.ID, key)
+		return err
+	})
+	return v, row, err
+}
+
+// probe is like current, but needs no snapshot. So it may wrongly return kv.ErrNotFound, if an object replaces a delete
+// marker between its two reads.
+func (ix *index) probe(ctx context.Context, b *bucket, key string) (v kv.Value, row []byte, err error) {
+	row = rows.ObjectKey(b.ID, key)
+	v, err = ix.kv.Get(ctx, b.shards.Of(key), row)
+	if b.Versioning != VersioningOff && errors.Is(err, kv.ErrNotFound) {
+		row = rows.MarkerKey(b.ID, key)
+		v, err = ix.kv.Get(kv.WithLocalReads(ctx), b.shards.Of(key), row)
+	}
+	return v, row, err
 }
 
 // newRecord returns an empty record. It reuses the memory of released ones.
@@ -124,11 +158,8 @@ func (ix *index) release(f found) {
 	ix.records.Put(f.record)
 }
 
-// absent returns the error for a version that was not found.
-func (ix *index) absent(ctx context.Context, b *bucket, key, version string) error {
-	if err := ix.catalog.checkBucketExists(ctx, b); err != nil {
-		return err
-	}
+// notFound returns the error for a version that does not exist.
+func notFound(key, version string) error {
 	if version == "" {
 		return noSuchKey(key)
 	}

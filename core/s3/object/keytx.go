@@ -1,8 +1,10 @@
 package object
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/s3/object/outbox"
@@ -34,10 +36,11 @@ type keyTx struct {
 	ctx    context.Context
 	b      *bucket
 	key    string
-	row    []byte // key of the current version's row
+	row    []byte // key under which the batch changes the current version; see placeCurrent
 
 	cur        *record // the current version, which may be a delete marker; nil if there is none
 	raw        []byte  // cur as it is stored
+	stored     []byte  // key of the row that cur was read from
 	curRev     kv.Index
 	newVersion rows.VersionID // the version that the batch makes the current one; zero if none
 
@@ -82,15 +85,33 @@ func (tx *keyTx) begin(ctx context.Context, wr *writer, b *bucket, key string) {
 }
 
 // readCurrent reads the current version.
-func (tx *keyTx) readCurrent() error {
-	v, err := tx.writer.kv.Get(tx.ctx, tx.shard(), tx.row)
+func (tx *keyTx) readCurrent() error { return tx.found(tx.writer.index.current(tx.ctx, tx.b, tx.key)) }
+
+// found takes over the result of a read of the current version.
+func (tx *keyTx) found(v kv.Value, row []byte, err error) error {
+	switch {
+	case errors.Is(err, kv.ErrNotFound):
+		tx.stored, tx.curRev = nil, 0
+		return tx.setCurrent(nil)
+	case err != nil:
+		return err
+	case len(v.Data) == 0:
+		return rows.ErrMalformed // setCurrent would take it for a missing row
+	}
+	tx.stored, tx.curRev = row, v.Revision
+	return tx.setCurrent(v.Data)
+}
+
+// checkCurrent returns errAgain if the current version has changed since it was read.
+func (tx *keyTx) checkCurrent() error {
+	v, _, err := tx.writer.index.current(tx.ctx, tx.b, tx.key)
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return err
 	}
-	if tx.curRev = v.Revision; err == nil && len(v.Data) == 0 {
-		return rows.ErrMalformed // setCurrent would take it for a missing row
+	if v.Revision != tx.curRev {
+		return errAgain
 	}
-	return tx.setCurrent(v.Data)
+	return nil
 }
 
 // setCurrent decodes the record of the current version, which is nil if there is none.
@@ -133,9 +154,49 @@ func (tx *keyTx) commit() error {
 
 // seal adds what a commit needs once for each key.
 func (tx *keyTx) seal() error {
-	tx.batch.IfRevision(tx.row, tx.curRev)
+	if err := tx.placeCurrent(); err != nil {
+		return err
+	}
 	// Add any storage tiering work that the batch's changes call for.
 	return tx.writer.bodies.cold.Enqueue(tx.ctx, &tx.batch, tx.b.ID, tx.key)
+}
+
+// placeCurrent conditions the batch on the current version, and directs a change of that version to the right one of
+// its two possible rows (rows/current.go). So the code that changes versions needs to know only tx.row.
+func (tx *keyTx) placeCurrent() error {
+	if tx.b.Versioning == VersioningOff {
+		tx.batch.IfRevision(tx.row, tx.curRev)
+		return nil
+	}
+	markerRow := rows.MarkerKey(tx.b.ID, tx.key)
+	if tx.stored != nil {
+		tx.batch.IfRevision(tx.stored, tx.curRev) // whoever writes the other row deletes this one
+	} else {
+		tx.batch.IfAbsent(tx.row)
+		tx.batch.IfAbsent(markerRow)
+	}
+	i := slices.IndexFunc(tx.batch.Ops, func(op kv.Op) bool { return bytes.Equal(op.Key, tx.row) })
+	if i < 0 {
+		return nil
+	}
+	op := &tx.batch.Ops[i]
+	if op.Kind == kv.OpDelete {
+		if tx.stored != nil {
+			op.Key = tx.stored
+		}
+		return nil
+	}
+	var next rows.Version
+	if err := next.DecodeFlags(op.Value); err != nil {
+		return err
+	}
+	if next.Is(rows.FlagMarker) {
+		op.Key = markerRow
+	}
+	if tx.stored != nil && !bytes.Equal(tx.stored, op.Key) {
+		tx.batch.Delete(tx.stored)
+	}
+	return nil
 }
 
 // send adds what a commit needs once for all its keys, and commits.

@@ -108,9 +108,9 @@ type lister struct {
 	page                     *ListPage
 	restores                 time.Time // time for which the state of restores is shown; zero shows none
 
-	// Filling a page can mean skipping more delete markers than an external database can return before a View expires.
-	// So a scan stops at deadline, if that is set, and resumes at the row next in a new View. next is nil when the page
-	// is complete.
+	// Filling a page can mean skipping more old delete markers than an external database can return before a View
+	// expires. So a scan stops at deadline, if that is set, and resumes at the row next in a new View. next is nil when
+	// the page is complete.
 	deadline time.Time
 	next     []byte
 
@@ -179,7 +179,8 @@ func (l *lister) start() (key []byte, ok bool) {
 	return keys.Next(l.after), true
 }
 
-// scan fills the page starting at l.next, skipping delete markers and rolling keys up into common prefixes.
+// scan fills the page starting at l.next, rolling keys up into common prefixes. It skips the delete markers that older
+// builds have stored among the objects.
 func (l *lister) scan(ctx context.Context, it kv.Iterator, id rows.BucketID) error {
 	head := rows.BucketPrefix(rows.FamObject, id)
 	row := l.next
@@ -229,7 +230,7 @@ type skipper struct {
 
 // past moves the iterator to the first row after those that begin with prefix. prefix may be part of the current row's
 // key.
-func (s *skipper) past(it kv.Iterator, prefix []byte) bool {
+func (s *skipper) past(it rows.Iterator, prefix []byte) bool {
 	s.buf = append(s.buf[:0], prefix...)
 	if s.seeks%skipProbe == 0 {
 		for range skipSteps {

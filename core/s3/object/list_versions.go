@@ -108,7 +108,7 @@ type versionLister struct {
 
 	marker rows.VersionID // parsed in.VersionIDMarker; zero if that is empty or "null"
 
-	current, older   kv.Iterator
+	current, older   rows.Iterator
 	positioned, done bool   // state of the iterator older: whether it is positioned, and whether it is exhausted
 	row              []byte // scratch: the prefix of the rows of a key's noncurrent versions
 	skip             skipper
@@ -145,7 +145,7 @@ func (l *versionLister) fill(ctx context.Context, view kv.View) error {
 	if l.max == 0 {
 		return nil
 	}
-	l.current = view.Scan(listSpan(l.b.ID, l.in.Prefix, l.in.Delimiter, l.max))
+	l.current = rows.Scan(view, listSpan(l.b.ID, l.in.Prefix, l.in.Delimiter, l.max))
 	l.older = view.Scan(rows.Span(rows.FamVersion, l.b.ID, nil))
 	return errors.Join(l.scan(ctx), l.current.Close(), l.older.Close())
 }

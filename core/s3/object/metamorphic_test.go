@@ -181,8 +181,11 @@ func (p *program) op() {
 		p.tag()
 	case n < 76:
 		p.lock()
-	case n < 95:
+	case n < 93:
 		p.multipart()
+	case n < 95:
+		p.say("store the delete markers as older builds did")
+		p.w.storeMarkersAmongObjects("bkt")
 	case n < 98:
 		p.versioning()
 	case n < 99:

@@ -136,7 +136,7 @@ func requireVersioning(b *bucket) error {
 // keysAfter returns a page of the keys that have a version or a delete marker.
 func (s *Service) keysAfter(ctx context.Context, b *bucket, prefix, after string) (keys []string, err error) {
 	err = s.catalog.read(ctx, b, func(view kv.View) error {
-		it, head := view.Scan(listSpan(b.ID, prefix, "", pointInTimeKeys)), len(rows.ObjectKey(b.ID, ""))
+		it, head := rows.Scan(view, listSpan(b.ID, prefix, "", pointInTimeKeys)), len(rows.ObjectKey(b.ID, ""))
 		keys = nil
 		for ok := it.SeekGE(rows.ObjectKey(b.ID, max(prefix, after+"\x00"))); ok &&
 			len(keys) < pointInTimeKeys; ok = it.Next() {
@@ -198,7 +198,7 @@ func (r *keyRestore) run(ctx context.Context, at time.Time, apply bool) (*KeyCha
 // plan finds the version that was current at a time. It returns errNoChange if the current version matches it.
 func (r *keyRestore) plan(ctx context.Context, view kv.View, at time.Time) error {
 	r.current, r.wanted = record{}, nil
-	row, err := view.Get(rows.ObjectKey(r.b.ID, r.key))
+	row, _, err := rows.GetCurrent(view, r.b.ID, r.key)
 	if err == nil {
 		err = r.current.Decode(bytes.Clone(row.Data))
 	}

@@ -160,7 +160,7 @@ type bucketRecovery struct {
 func (r *bucketRecovery) recoverFamily(ctx context.Context, family byte, prefix string) error {
 	// The backup's metadata store is embedded and has no other user, so the view can stay open for long.
 	return r.from.shards.Read(ctx, r.saved.kv, func(view kv.View) (err error) {
-		it := view.Scan(rows.Span(family, r.from.ID, nil))
+		it := rows.Scan(view, rows.Span(family, r.from.ID, nil))
 		for ok := it.First(); ok && err == nil; ok = it.Next() {
 			key := string(it.Key()[len(rows.ObjectKey(r.from.ID, "")):])
 			if family == rows.FamVersion {

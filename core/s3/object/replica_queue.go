@@ -31,7 +31,7 @@ func (s *replicaStore) Versions(
 		return nil, nil, err
 	}
 	err = s.catalog.read(ctx, b, func(view kv.View) (err error) {
-		started, it := time.Now(), view.Scan(rows.Span(rows.FamObject, b.ID, rows.ObjectKey(b.ID, from.Key)))
+		started, it := time.Now(), rows.Scan(view, rows.Span(rows.FamObject, b.ID, rows.ObjectKey(b.ID, from.Key)))
 		for n, ok := 0, it.First(); ok && err == nil && next == nil; ok = it.Next() {
 			key := string(it.Key()[len(rows.ObjectKey(b.ID, "")):])
 			if n >= limit || n > 0 && time.Since(started) > kv.ReadBudget {
@@ -115,11 +115,7 @@ func (tx *keyTx) versionByID(id rows.VersionID) (*record, []byte, error) {
 		tx.batch.IfRevision(row, rev)
 		return r, row, err
 	}
-	current, err := tx.writer.kv.Get(tx.ctx, tx.shard(), tx.row)
-	if errors.Is(err, kv.ErrNotFound) || err == nil && current.Revision != tx.curRev {
-		err = errAgain // the version may have become the current one
-	}
-	return nil, nil, err
+	return nil, nil, tx.checkCurrent() // the version may have become the current one
 }
 
 // Enqueue implements replication.Objects.

@@ -45,7 +45,7 @@ func (n *RowNames) Name(s kv.Shard, row []byte) string {
 	what := map[byte]string{
 		rows.FamObject: "the object", rows.FamVersion: "an older version of", rows.FamBody: "the body of",
 		rows.FamPart: "a part of the upload of", rows.FamUpload: "the upload of",
-		rows.FamAnnotation: "an annotation of",
+		rows.FamAnnotation: "an annotation of", rows.FamMarker: "the delete marker of",
 	}[row[0]]
 	d := keys.Decode(row[1:])
 	bucket := rows.BucketID(d.Uint64())
@@ -56,7 +56,7 @@ func (n *RowNames) Name(s kv.Shard, row []byte) string {
 	switch {
 	case what == "":
 		return fmt.Sprintf("the row %q of shard %d", row, s)
-	case row[0] == rows.FamObject:
+	case row[0] == rows.FamObject, row[0] == rows.FamMarker:
 		return fmt.Sprintf("%s %s/%s", what, name, row[9:])
 	default:
 		return fmt.Sprintf("%s %s/%s", what, name, d.String())

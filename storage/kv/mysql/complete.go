@@ -28,14 +28,14 @@ const (
 	uncounted = 1 << 62
 
 	// format is the suffix of Store.identity. Heads of formerFormat have no key count, and their shards no tail.
-	format, formerFormat = "format 6", "format 1"
+	format, formerFormat = "format 7", "format 1"
 )
 
 // owns reports whether a head names this store, in a format that needs no conversion. The next commit writes the
 // current format, which older releases refuse.
 func (s *Store) owns(owner string) bool {
 	found, ok := strings.CutPrefix(owner, strings.TrimSuffix(s.identity, format))
-	return ok && slices.Contains([]string{format, "format 5", "format 4", "format 3", "format 2"}, found)
+	return ok && slices.Contains([]string{format, "format 6", "format 5", "format 4", "format 3", "format 2"}, found)
 }
 
 var errOldFormat = fmt.Errorf("%w: its older format is converted once all shards are there", ErrEmpty)

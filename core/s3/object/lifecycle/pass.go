@@ -170,7 +170,7 @@ func (p *pass) scan(ctx context.Context, b *Bucket) (items []Item, next []byte, 
 				next = span.Lower
 				return nil
 			}
-			it := view.Scan(span)
+			it := rows.Scan(view, span)
 			for ok := it.First(); ok && err == nil; ok = it.Next() {
 				if read > 0 && full() {
 					next = bytes.Clone(it.Key())
@@ -208,7 +208,7 @@ func remainingSpans(fam byte, b rows.BucketID, prefixes []string, from []byte) (
 	return spans
 }
 
-func (p *pass) current(_ kv.View, b *Bucket, it kv.Iterator) (Item, bool, error) {
+func (p *pass) current(_ kv.View, b *Bucket, it rows.Iterator) (Item, bool, error) {
 	var r rows.Version
 	if err := p.decode(b, &r, it.Value()); err != nil {
 		return Item{}, false, err
@@ -228,7 +228,7 @@ func (p *pass) decode(b *Bucket, r *rows.Version, data []byte) error {
 	return err
 }
 
-func (p *pass) noncurrent(view kv.View, b *Bucket, it kv.Iterator) (Item, bool, error) {
+func (p *pass) noncurrent(view kv.View, b *Bucket, it rows.Iterator) (Item, bool, error) {
 	_, key, _, _, err := rows.DecodeKeyed(it.Key())
 	if err != nil {
 		return Item{}, false, err
@@ -251,7 +251,7 @@ func (p *pass) noncurrent(view kv.View, b *Bucket, it kv.Iterator) (Item, bool, 
 // beginKey prepares for the noncurrent versions of a key, beginning with version first. Newer ones may exist if the
 // pass was interrupted within the key. They are counted here, but not examined again.
 func (p *pass) beginKey(view kv.View, b *Bucket, key string, first rows.VersionID) error {
-	v, err := view.Get(rows.ObjectKey(b.ID, key))
+	v, _, err := rows.GetCurrent(view, b.ID, key)
 	if err != nil {
 		return err // an invariant is broken: there are noncurrent versions, but no current one
 	}
@@ -274,7 +274,7 @@ func (p *pass) beginKey(view kv.View, b *Bucket, key string, first rows.VersionI
 	return errors.Join(err, it.Close())
 }
 
-func (p *pass) upload(_ kv.View, b *Bucket, it kv.Iterator) (Item, bool, error) {
+func (p *pass) upload(_ kv.View, b *Bucket, it rows.Iterator) (Item, bool, error) {
 	_, key, id, _, err := rows.DecodeKeyed(it.Key())
 	if err != nil {
 		return Item{}, false, err

@@ -20,9 +20,10 @@ const (
 	FamFailure     = 'F' // (bucket, queue, key, version ID) -> Outbox that a destination has refused
 	FamGarbage     = 'G' // (due, ID) -> blobs to delete
 	FamAlias       = 'I' // (bucket, key, version ID in a migration source) -> version ID
+	FamMarker      = 'K' // (bucket, key) -> record of the current version, if that is a delete marker
 	FamLoss        = 'L' // (kind, ...) -> a corrupt blob, or an object whose data is lost
 	FamOutbox      = 'N' // (bucket, queue, ID) -> Outbox
-	FamObject      = 'O' // (bucket, key) -> record of the current version
+	FamObject      = 'O' // (bucket, key) -> record of the current version; see current.go
 	FamPart        = 'P' // (bucket, key, upload, number) -> part
 	FamMoved       = 'M' // (bucket, key, upload or ID of the write) -> current key of the renamed object
 	FamRecovery    = 'R' // (bucket, direction, bucket in the paired region) -> recovery point or comparison, as JSON
