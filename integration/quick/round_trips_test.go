@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,6 +68,54 @@ func TestDeleteObjectsNeedsFewRoundTripsThroughAnyNode(t *testing.T) {
 					got, creating, removing)
 			}
 			c.want(s3("GET", "/files?versions", ""), "Key")
+		}
+	})
+}
+
+func TestPutNeedsTwoRoundTripsThroughAFollower(t *testing.T) {
+	t.Parallel()
+	cloudtest.Run(t, func(t *testing.T, cloud *cloudtest.Cloud) {
+		for n, c := range distantCluster(t, cloud) {
+			// The first calls renew the node's lease on the control shard, and end the other nodes' read leases.
+			c.must(s3("PUT", "/files/first", ""))
+			c.must(s3("PUT", "/files/second", ""))
+			var trips []int
+			for i := range 5 {
+				path := fmt.Sprint("/files/", n, "-", i)
+				for _, call := range []tenant.Call{
+					s3("PUT", path, "new").With("If-None-Match", "*"), s3("PUT", path, "overwritten"),
+				} {
+					got, _ := c.roundTrips(call)
+					trips = append(trips, got)
+				}
+			}
+			t.Logf("node %d: %v round trips", n, trips)
+			if slices.Max(trips) > 2 {
+				t.Errorf("PUTs through node %d took %v round trips, want at most 2", n, trips)
+			}
+		}
+	})
+}
+
+// A follower learns late that an entry is committed, so each of these calls begins with an outdated replica.
+func TestConditionalPutSeesTheWriteThroughAnotherNode(t *testing.T) {
+	t.Parallel()
+	cloudtest.Run(t, func(t *testing.T, cloud *cloudtest.Cloud) {
+		clients := distantCluster(t, cloud)
+		etag := func(body string) string { return fmt.Sprintf(`"%x"`, md5.Sum([]byte(body))) }
+		for n := range 6 {
+			a, b, path := clients[n%3], clients[(n+1+n/3)%3], fmt.Sprint("/files/", n)
+			a.must(s3("PUT", path, "1"))
+			b.wantError(s3("PUT", path, "lost").With("If-None-Match", "*"), "PreconditionFailed")
+			a.must(s3("PUT", path, "2"))
+			b.must(s3("PUT", path, "3").With("If-Match", etag("2")))
+			a.wantError(s3("PUT", path, "lost").With("If-Match", etag("2")), "PreconditionFailed")
+			a.must(s3("DELETE", path, ""))
+			b.must(s3("PUT", path, "4").With("If-None-Match", "*"))
+			a.must(s3("PUT", path, "5"))
+			if got := len(b.must(s3("GET", fmt.Sprint("/files?versions&prefix=", n), "")).Texts("Key")); got != 6 {
+				t.Errorf("%s has %d versions, want 6", path, got)
+			}
 		}
 	})
 }

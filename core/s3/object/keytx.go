@@ -87,6 +87,11 @@ func (tx *keyTx) begin(ctx context.Context, wr *writer, b *bucket, key string) {
 // readCurrent reads the current version.
 func (tx *keyTx) readCurrent() error { return tx.found(tx.writer.index.current(tx.ctx, tx.b, tx.key)) }
 
+// guessCurrent is like readCurrent, but waits for no other node. The result may be outdated or wrong.
+func (tx *keyTx) guessCurrent() error {
+	return tx.found(tx.writer.index.probe(kv.WithLocalReads(tx.ctx), tx.b, tx.key))
+}
+
 // found takes over the result of a read of the current version.
 func (tx *keyTx) found(v kv.Value, row []byte, err error) error {
 	switch {

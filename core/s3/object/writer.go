@@ -41,8 +41,8 @@ type writer struct {
 	// are applied one at a time anyway. More of them at once would only make other requests wait for the CPUs and for
 	// the shard.
 	batches *controller.FairSemaphore
-	// replacing records whether this node's last write to a bucket overwrote a key; see changeNewKey. It is indexed by
-	// the low byte of the bucket ID.
+	// replacing records whether this node's last write to a bucket overwrote a key; see changeOptimistically. It is
+	// indexed by the low byte of the bucket ID.
 	replacing [256]atomic.Bool
 }
 
@@ -105,16 +105,21 @@ func (wr *writer) change(ctx context.Context, b *bucket, key string, fn func(tx 
 	}
 }
 
-// changeNewKey is like change, but optimized for a key that is probably new. With an external database, a read costs as
-// much as a commit. So while a bucket's writes keep creating keys, the first attempt skips the read and assumes that
-// the key is absent, which the commit's condition verifies. If that attempt is refused, it falls back to change.
-func (wr *writer) changeNewKey(ctx context.Context, b *bucket, key string, fn func(tx *keyTx) error) error {
-	if kv.DatabaseOf(wr.kv) == nil {
-		return wr.change(ctx, b, key, fn)
-	}
+// changeOptimistically is like change, but its first attempt guesses the current version. The commit's conditions
+// verify the guess. Nothing else may rest on it, so after a refusal of any kind change decides again.
+//
+// The embedded store guesses from this node's replica, which saves a follower the round trip to the leader. With an
+// external database, a read costs as much as a commit. So while a bucket's writes keep creating keys, the guess is that
+// the key is absent.
+func (wr *writer) changeOptimistically(ctx context.Context, b *bucket, key string, fn func(tx *keyTx) error) error {
+	var tx keyTx
+	tx.begin(ctx, wr, b, key)
 	replacing := &wr.replacing[byte(b.ID)]
-	tx := keyTx{writer: wr, ctx: ctx, b: b, key: key, row: rows.ObjectKey(b.ID, key), now: kv.TimeOf(wr.kv)}
-	if !replacing.Load() && fn(&tx) == nil {
+	guessed := !replacing.Load()
+	if kv.DatabaseOf(wr.kv) == nil {
+		guessed = tx.guessCurrent() == nil
+	}
+	if guessed && fn(&tx) == nil {
 		switch err := tx.commit(); {
 		case err == nil, errors.Is(err, kv.ErrUnknownOutcome) && ctx.Err() == nil && tx.committed():
 			return nil
@@ -173,7 +178,7 @@ func (wr *writer) commitVersion(
 	putBody func(*keyTx) error,
 ) (*PutResult, error) {
 	var state Versioning
-	err := wr.changeNewKey(ctx, b, key, func(tx *keyTx) error {
+	err := wr.changeOptimistically(ctx, b, key, func(tx *keyTx) error {
 		if err := env.checkUnchanged(b.Encryption, tx.b.Encryption); err != nil {
 			return err
 		}
@@ -240,7 +245,10 @@ func (wr *writer) checkEarly(ctx context.Context, b *bucket, key string, cond Wr
 	if err := cond.validate(); err != nil {
 		return err
 	}
-	tx := keyTx{writer: wr, ctx: ctx, b: b, key: key, row: rows.ObjectKey(b.ID, key)}
+	tx := keyTx{writer: wr, ctx: ctx, b: b, key: key}
+	if tx.guessCurrent() == nil && cond.checkWrite(key, tx.cur) == nil {
+		return nil // only a refusal is final, and needs a linearizable read
+	}
 	if err := tx.readCurrent(); err != nil {
 		return err
 	}
