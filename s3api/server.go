@@ -238,7 +238,7 @@ func (s *Server) admit(fctx *fasthttp.RequestCtx) (*request, error) {
 
 // awaitSlot waits for admission under the limits of the caller's account, and returns SlowDown if it is refused.
 func (r *request) awaitSlot() error {
-	if !httpd.Admit(r.fctx, r.who.AccountID, throttle.Streamed) {
+	if !httpd.AdmitTo(r.fctx, r.who.AccountID, r.bucket, throttle.Streamed) {
 		return s3err.New(s3err.SlowDown)
 	}
 	return nil

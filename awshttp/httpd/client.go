@@ -24,5 +24,5 @@ func (c Client) Charge(account string) bool {
 	}
 	// Pause the stall timer while waiting for the account's limits.
 	defer c.conn.busy.startIf(c.conn.busy.stop())
-	return c.conn.beginCall(account, throttle.Streamed)
+	return c.conn.beginCall(account, "", throttle.Streamed)
 }

@@ -107,6 +107,11 @@ const (
 // valid. The connection notifies the throttle when the request waits for its client and when the response has been
 // sent.
 func Admit(ctx *fasthttp.RequestCtx, account string, kind throttle.Kind) bool {
+	return AdmitTo(ctx, account, "", kind)
+}
+
+// AdmitTo is like Admit for a request to an S3 bucket.
+func AdmitTo(ctx *fasthttp.RequestCtx, account, bucket string, kind throttle.Kind) bool {
 	c := connOf(ctx)
 	if c == nil || c.l.clients.Accounts == nil {
 		return true
@@ -114,15 +119,15 @@ func Admit(ctx *fasthttp.RequestCtx, account string, kind throttle.Kind) bool {
 	// Pause the stall timer while waiting for the account's limits.
 	defer c.busy.startIf(c.busy.stop())
 	c.admitted = true
-	admitted := c.beginCall(account, kind)
+	admitted := c.beginCall(account, bucket, kind)
 	if c.received > freeBytes {
 		c.call.ChargeTime(time.Duration(c.received) * workPerByte)
 	}
 	return admitted
 }
 
-func (c *conn) beginCall(account string, kind throttle.Kind) bool {
-	admitted := c.call.Begin(c.l.clients.Accounts, account, kind)
+func (c *conn) beginCall(account, bucket string, kind throttle.Kind) bool {
+	admitted := c.call.BeginIn(c.l.clients.Accounts, account, bucket, kind)
 	if c.closed.Load() { // closed by another goroutine, which may have called End before Begin
 		c.call.End()
 	}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	weighted "golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
@@ -71,15 +72,22 @@ type Call struct {
 	memory   *weighted.Weighted // the account's response memory, for the kind of the call
 	reserved int64              // bytes of memory
 
-	hasSlot, isConcurrent, isBuffered bool // which semaphores of the account the call holds
+	bucket uint64     // hash of the name of the call's S3 bucket
+	slot   *semaphore // where the call holds a concurrency slot; nil if it holds none
+
+	isConcurrent, isBuffered bool // which other semaphores of the account the call holds
 }
 
 // Begin waits until a call of an account may begin, and returns false if the call is refused. [Call.End] must follow in
 // both cases.
-func (c *Call) Begin(g *Gate, account string, kind Kind) bool {
+func (c *Call) Begin(g *Gate, account string, kind Kind) bool { return c.BeginIn(g, account, "", kind) }
+
+// BeginIn is like Begin for a call to an S3 bucket.
+func (c *Call) BeginIn(g *Gate, account, bucket string, kind Kind) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.end()
+	c.bucket = xxhash.Sum64String(bucket)
 	if c.gate != g || c.account.id != account {
 		c.gate, c.account = g, g.account(account)
 	}
@@ -127,10 +135,29 @@ func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 	case kind != Streamed && a.id != Anonymous && !acquire(c.buffers, &c.isBuffered, bufferTimeout):
 		refusals = &counts.RefusedConcurrency
 	// The semaphore of concurrency slots has size 0 unless accounts compete for the CPUs.
-	case a.turns.size.Load() > 0 && !acquire(&a.turns, &c.hasSlot, slotTimeout):
-		refusals = &counts.RefusedContention
+	case a.turns.size.Load() > 0:
+		waited = c.acquireSlot(slotTimeout) || waited
+		if c.slot == nil {
+			refusals = &counts.RefusedContention
+		}
 	}
 	return refusals, waited
+}
+
+// acquireSlot waits for at most timeout, and sets c.slot if it gets a slot. It reports whether the call had to wait.
+func (c *Call) acquireSlot(timeout time.Duration) (waited bool) {
+	a := c.account
+	slots := &a.turns
+	if light := a.buckets.enter(c.bucket); light && a.express.occupancy() < slots.occupancy() {
+		slots = &a.express
+	}
+	admitted, waited := slots.acquire(timeout)
+	if admitted {
+		c.slot = slots
+	} else {
+		a.buckets.leave(c.bucket)
+	}
+	return waited
 }
 
 // limiter returns the token bucket of the account. The bucket begins full whenever the operator has changed the rate.
@@ -148,7 +175,7 @@ func (a *account) limiter(perSecond int64) *rate.Limiter {
 func (c *Call) ChargeTime(work time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.hasSlot && c.account.turns.size.Load() != unboundedSlots {
+	if c.slot != nil && c.account.turns.size.Load() != unboundedSlots {
 		time.Sleep(work)
 	}
 }
@@ -161,9 +188,10 @@ func (c *Call) Pause() {
 }
 
 func (c *Call) pause() {
-	if c.hasSlot {
-		c.account.turns.release()
-		c.hasSlot = false
+	if c.slot != nil {
+		c.slot.release()
+		c.account.buckets.leave(c.bucket)
+		c.slot = nil
 	}
 }
 
@@ -171,12 +199,12 @@ func (c *Call) pause() {
 func (c *Call) Resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.working || c.hasSlot {
+	if !c.working || c.slot != nil {
 		return
 	}
 	c.gate.markActive(c.account)
 	if c.account.turns.size.Load() > 0 {
-		c.hasSlot, _ = c.account.turns.acquire(resumeTimeout)
+		c.acquireSlot(resumeTimeout)
 	}
 }
 

@@ -7,6 +7,8 @@
 //     in the last seconds, and the CPUs are saturated. Each account then gets a number of concurrency slots ("turns" in
 //     identifiers), chosen to leave some CPU time idle. Further calls wait for a slot in FIFO order, and are rejected
 //     after five seconds. An account with much less demand than the busiest one gets extra slots.
+//   - A flood in one S3 bucket does not take all slots of its account. Calls to the account's much less busy buckets,
+//     and to other services, may use a quarter more.
 //   - A call holds no slot while it waits for its client, so slow transfers keep no other call waiting. A call that has
 //     begun is refused only by [Call.Reserve].
 //   - Callers without a valid signature share the account [Anonymous]. They are throttled in favor of real accounts,

@@ -86,7 +86,18 @@ type account struct {
 	concurrent, buffered, bufferedOfRoot, turns semaphore
 	memory, memoryOfRoot                        *weighted.Weighted
 
+	// express has a few more slots, for the calls that would otherwise wait behind a flood in another bucket.
+	express semaphore
+	buckets bucketCallers
+
 	demand float64 // moving average of the number of calls that have or want a slot; guarded by Gate.mu
+}
+
+// setSlots sets the number of concurrency slots; 0 means no limit. The express slots are few, because an account can
+// fill them at will, at the cost of other accounts.
+func (a *account) setSlots(n int64) {
+	a.turns.resize(n)
+	a.express.resize((n + 3) / 4)
 }
 
 // New returns a Gate. It applies only hard limits unless [Gate.Run] is running.
@@ -130,7 +141,7 @@ func (g *Gate) markActive(a *account) {
 	}
 	g.active[a.id] = a
 	if turns := g.Counts.Slots.Load(); turns > 0 {
-		a.turns.resize(turns + extraSlots)
+		a.setSlots(turns + extraSlots)
 	}
 	select {
 	case g.wake <- struct{}{}:
@@ -166,11 +177,12 @@ func (g *Gate) adjust() bool {
 	now := g.tick.Add(1)
 	signed, busiest, waited := 0, 0.0, false
 	for id, a := range g.active {
-		used := a.turns.takeUse()
+		used, express := a.turns.takeUse(), a.express.takeUse()
+		used = use{used.calls + express.calls, used.time + express.time, used.waited || express.waited}
 		if now-a.seen.Load() > activeIntervals {
 			delete(g.active, id)
 			a.demand = 0
-			a.turns.resize(0)
+			a.setSlots(0)
 			continue
 		}
 		demand := float64(used.time+time.Duration(used.calls)*overheadPerCall) / float64(interval)
@@ -188,14 +200,14 @@ func (g *Gate) adjust() bool {
 	for id, a := range g.active {
 		switch {
 		case turns == 0:
-			a.turns.resize(0)
+			a.setSlots(0)
 		// The only competitors are anonymous callers, who must not slow down a real account.
 		case signed == 1 && id != Anonymous:
-			a.turns.resize(unboundedSlots)
+			a.setSlots(unboundedSlots)
 		case a.demand < busiest/4:
-			a.turns.resize(turns + extraSlots)
+			a.setSlots(turns + extraSlots)
 		default:
-			a.turns.resize(turns)
+			a.setSlots(turns)
 		}
 	}
 	return len(g.active) > 0

@@ -89,6 +89,13 @@ func (s *semaphore) takeUse() use {
 	return used
 }
 
+// occupancy returns the callers that hold or wait, for each slot.
+func (s *semaphore) occupancy() float64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return float64(s.held+int64(s.waiters.Len())) / float64(max(s.size.Load(), 1))
+}
+
 func (s *semaphore) free() bool { return s.size.Load() == 0 || s.held < s.size.Load() }
 
 func (s *semaphore) admit() {

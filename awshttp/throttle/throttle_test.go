@@ -3,6 +3,7 @@ package throttle_test
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -47,13 +48,17 @@ type tally struct{ served, waited, refused atomic.Int64 }
 
 // call starts n clients. Each makes calls that take work, with a pause after each call.
 func (m *machine) call(account string, n int, work, pause time.Duration) *tally {
+	return m.callBucket(account, "", n, work, pause)
+}
+
+func (m *machine) callBucket(account, bucket string, n int, work, pause time.Duration) *tally {
 	calls := new(tally)
 	for range n {
 		m.clients.Go(func() {
 			var c throttle.Call
 			for ; m.ctx.Err() == nil; time.Sleep(pause) {
 				start := time.Now()
-				if !c.Begin(m.Gate, account, throttle.Streamed) {
+				if !c.BeginIn(m.Gate, account, bucket, throttle.Streamed) {
 					calls.refused.Add(1)
 					continue
 				}
@@ -121,6 +126,41 @@ func TestFloodLeavesCapacityForAnotherTenant(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFloodInOneBucketDoesNotDelayAnotherOfItsAccount(t *testing.T) {
+	simulate(t, 4, nil, func(t *testing.T, m *machine) {
+		flood := m.callBucket("A", "pruned", 32, work, 0)
+		m.call("B", 1, work, time.Second)
+		time.Sleep(2 * time.Second)
+		modest := m.callBucket("A", "other", 1, work, work)
+		time.Sleep(3 * time.Second)
+		modest.wantUndisturbed(t, "another bucket of the flooding account")
+		if flood.waited.Load() == 0 {
+			t.Error("the flood was not throttled")
+		}
+	})
+}
+
+func TestManyBucketsGainAnAccountLittle(t *testing.T) {
+	simulate(t, 20, nil, func(t *testing.T, m *machine) {
+		a, b := []*tally{m.callBucket("A", "busiest", 60, work, 0)}, m.call("B", 100, work, 0)
+		for i := range 20 {
+			a = append(a, m.callBucket("A", fmt.Sprint(i), 5, work, 0))
+		}
+		time.Sleep(3 * time.Second)
+		served := func() (ofA, ofB int64) {
+			for _, calls := range a {
+				ofA += calls.served.Swap(0)
+			}
+			return ofA, b.served.Swap(0)
+		}
+		served()
+		time.Sleep(5 * time.Second)
+		if ofA, ofB := served(); ofA > ofB*3/2 {
+			t.Errorf("A made %d calls to 21 buckets and B made %d to one, want at most half as many more", ofA, ofB)
+		}
+	})
 }
 
 func TestThreadIsSpareOnlyWhileAccountsCompete(t *testing.T) {
