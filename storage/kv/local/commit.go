@@ -33,7 +33,7 @@ func (st *pebbleStore) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (kv.
 	if err := st.Admit(ctx, b); err != nil {
 		return kv.Result{}, err
 	}
-	if err := st.throttle(ctx); err != nil {
+	if err := st.throttleCommit(ctx, s); err != nil {
 		return kv.Result{}, err
 	}
 	pb := st.db.NewBatchWithSize(b.Len() + (len(b.Ops)+3)*batchOverhead + changesLen(b))

@@ -298,7 +298,8 @@ func TestCommitsWaitWhileFlushesFail(t *testing.T) {
 			}
 		}
 	})
-	testutil.Eventually(t, "commits wait before 16 memtables are full", func() bool { return st.Usage().Stalls > 0 })
+	// The first stall is that of the index shards, and the second that of the control shard, which the test writes.
+	testutil.Eventually(t, "commits wait before 16 memtables are full", func() bool { return st.Usage().Stalls > 1 })
 	cancel()
 	wg.Wait()
 	short, cancelShort := context.WithTimeout(context.Background(), 20*time.Millisecond)
@@ -312,7 +313,6 @@ func TestCommitsWaitWhileFlushesFail(t *testing.T) {
 	want(t, st, "k", "after")
 
 	fsys.broken.Store(true)
-	stalls := st.Usage().Stalls
 	wg.Go(func() {
 		for {
 			if err := tryPut(context.Background(), st, "k", value); err != nil {
@@ -323,7 +323,12 @@ func TestCommitsWaitWhileFlushesFail(t *testing.T) {
 			}
 		}
 	})
-	testutil.Eventually(t, "commits wait again", func() bool { return st.Usage().Stalls > stalls })
+	testutil.Eventually(t, "commits wait again", func() bool {
+		short, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
+		defer cancel()
+		err := tryPut(short, st, "k", value)
+		return errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, kv.ErrUnknownOutcome)
+	})
 	if err := st.Close(); err != nil {
 		t.Error(err)
 	}

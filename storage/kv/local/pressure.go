@@ -17,6 +17,10 @@ const (
 	neverStall   = 16 // Pebble's own limits are higher by this factor
 )
 
+// controlHeadroom is the factor by which the limits of the control shard are higher. All shards share one Pebble, so a
+// flood of object writes would otherwise stall the renewals of host leases, and healthy hosts would stop their guests.
+const controlHeadroom = 2
+
 // pressurePoll is the measurement interval while commits wait, in addition to those after events
 const pressurePoll = 20 * time.Millisecond
 
@@ -24,7 +28,8 @@ const pressurePoll = 20 * time.Millisecond
 type pressure struct {
 	changed chan struct{} // capacity 1; signals that the pressure may have changed
 	// wait is nil unless commits are stalled. The channel is closed when the stall ends.
-	wait atomic.Pointer[chan struct{}]
+	wait    atomic.Pointer[chan struct{}]
+	control atomic.Pointer[chan struct{}] // the same for the control shard
 }
 
 func (p *pressure) init() { p.changed = make(chan struct{}, 1) }
@@ -40,8 +45,20 @@ func (p *pressure) notify() {
 // throttle waits while the pressure is too high. It returns an error if ctx is done or the store has failed or was
 // closed.
 func (st *pebbleStore) throttle(ctx context.Context) error {
+	return st.awaitRelief(ctx, &st.pressure.wait)
+}
+
+// throttleCommit is throttle for a commit to a shard.
+func (st *pebbleStore) throttleCommit(ctx context.Context, s kv.Shard) error {
+	if s == kv.Control {
+		return st.awaitRelief(ctx, &st.pressure.control)
+	}
+	return st.throttle(ctx)
+}
+
+func (st *pebbleStore) awaitRelief(ctx context.Context, stall *atomic.Pointer[chan struct{}]) error {
 	for {
-		wait := st.pressure.wait.Load()
+		wait := stall.Load()
 		if wait == nil {
 			return nil
 		}
@@ -77,18 +94,23 @@ func (st *pebbleStore) watchPressure() {
 
 func (st *pebbleStore) measurePressure() {
 	m := st.db.Metrics()
-	high := m.MemTable.Size >= maxMemTables*st.cfg.MemTableBytes || m.Levels[0].Sublevels >= maxSublevels
-	wait := st.pressure.wait.Load()
-	switch {
-	case high && wait == nil:
-		c := make(chan struct{})
-		st.pressure.wait.Store(&c)
-		st.stalls.Add(1)
-		st.log.Warn("write stall: commits are waiting for flushes and compactions",
-			"memtables", m.MemTable.Count, "sublevels", m.Levels[0].Sublevels)
-	case !high && wait != nil:
-		st.pressure.wait.Store(nil)
-		close(*wait)
-		st.log.Info("commits go on")
+	for _, level := range [...]struct {
+		shards string
+		stall  *atomic.Pointer[chan struct{}]
+		factor int32
+	}{{"index", &st.pressure.wait, 1}, {"control", &st.pressure.control, controlHeadroom}} {
+		high := m.MemTable.Size >= uint64(level.factor)*maxMemTables*st.cfg.MemTableBytes ||
+			m.Levels[0].Sublevels >= level.factor*maxSublevels
+		switch wait := level.stall.Load(); {
+		case high && wait == nil:
+			level.stall.Store(new(make(chan struct{})))
+			st.stalls.Add(1)
+			st.log.Warn("write stall: commits are waiting for flushes and compactions",
+				"shards", level.shards, "memtables", m.MemTable.Count, "sublevels", m.Levels[0].Sublevels)
+		case !high && wait != nil:
+			level.stall.Store(nil)
+			close(*wait)
+			st.log.Info("commits go on", "shards", level.shards)
+		}
 	}
 }

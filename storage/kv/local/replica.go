@@ -31,7 +31,7 @@ func (st *pebbleStore) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, posit
 		return 0, err
 	}
 	defer st.leave()
-	if err := errors.Join(st.Err(), st.throttle(ctx)); err != nil {
+	if err := errors.Join(st.Err(), st.throttleCommit(ctx, s)); err != nil {
 		return 0, err
 	}
 	sh.mu.Lock()
