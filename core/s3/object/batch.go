@@ -18,9 +18,9 @@ import (
 // keyTx of its own, and the commit is conditioned on all rows that they have read. So a batch has the same results as
 // its changes one after the other.
 
-// batchChanges is the number of changes in one commit. More would save few syncs, and would delay the shard's other
-// writers.
-const batchChanges = 250
+// batchChanges is the number of changes in one commit: a third of the largest DeleteObjects. More would save few
+// round trips, and would delay the shard's other writers.
+const batchChanges = (MaxDeleteKeys + 2) / 3
 
 // keyChange is one change in a batch.
 type keyChange struct {

@@ -82,7 +82,7 @@ func (w *world) wantUsage(want object.Usage) {
 	}
 }
 
-func TestThousandDeletesShareFourCommits(t *testing.T) {
+func TestThousandDeletesShareThreeCommits(t *testing.T) {
 	for name, c := range map[string]struct {
 		versioned bool
 		keys      int
@@ -106,8 +106,8 @@ func TestThousandDeletesShareFourCommits(t *testing.T) {
 			c.arrange(entries)
 			store.commits.Store(0)
 			w.deleteAll(entries)
-			if got := store.commits.Load(); got != 4 {
-				t.Errorf("deleting 1000 versions took %d commits, want 4", got)
+			if got := store.commits.Load(); got != 3 {
+				t.Errorf("deleting 1000 versions took %d commits, want 3", got)
 			}
 			wantList(t, w.versionsOf("bkt"))
 			w.wantUsage(object.Usage{})

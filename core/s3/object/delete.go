@@ -40,7 +40,7 @@ type Deletion struct {
 	Err          error
 }
 
-// DeleteMany has the effect and the outcomes of calling Delete for each entry in turn, but commits up to 250 entries
+// DeleteMany has the effect and the outcomes of calling Delete for each entry in turn, but commits up to 334 entries
 // together. The entries are all in the given bucket; their field Bucket is ignored. Each is authorized by itself, and
 // fails by itself.
 func (s *Service) DeleteMany(ctx context.Context, who iam.Principal, bucket string, entries []DeleteInput) []Deletion {
