@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/identity/kms"
@@ -28,6 +29,7 @@ type dataStore struct {
 	inlineLimit int
 	blobSize    int64
 	maxUploads  int
+	earlyBlobs  atomic.Int64 // see maxEarlyBlobs
 	pools       bodyPools
 	failedReads chan bloblease.Read // for the Scrubber
 }
@@ -120,6 +122,9 @@ type blobBody struct {
 	closed bool
 	left   int64 // bytes that remain to be returned
 
+	further int64       // about how many bytes the caller will add to left
+	early   []earlyBlob // the next blobs, in order
+
 	manifest *rows.Manifest // nil if pieces has all blobs
 	ordinal  int            // ordinal of the next part in the manifest
 	pieces   []blobref.Ref
@@ -203,11 +208,12 @@ func (b *blobBody) advance() error {
 			continue
 		}
 		n := min(ref.Size-b.skip, b.left)
-		r, err := b.openBlob(ref, b.skip, n)
+		r, err := b.openNext(ref, b.skip, n)
 		if err != nil {
 			return b.reportFailure(err)
 		}
 		b.cur, b.curOff, b.curRemaining, b.skip = r, b.skip, n, 0
+		b.openAhead()
 	}
 	return nil
 }
@@ -309,6 +315,7 @@ func (b *blobBody) Close() error {
 	}
 	b.closed = true
 	b.release()
+	b.closeEarly()
 	err := b.closeCurrent()
 	b.bodies.leases.ReleaseRead(b.reader)
 	return err

@@ -32,7 +32,10 @@ type encryptedBody struct {
 	skip  int64                      // plaintext bytes to skip before the next one that is returned
 	left  int64                      // plaintext bytes that remain to be returned
 
-	cur          *blobBody // ciphertext of the current stream, beginning at block
+	manifest *rows.Manifest // nil if the body is a single stream
+	ordinal  int            // of the next stream in the manifest
+
+	cur          *blobBody // ciphertext of the current stream, beginning at block; it is reused for the next stream
 	curRemaining int64     // ciphertext bytes that were not read yet
 	c            *bodyCipher
 	block        uint64
@@ -81,18 +84,19 @@ func openEncryptedInline(r *record, data []byte, key *kms.DataKey, offset, lengt
 func (b *encryptedBody) begin(r *record, m *rows.Manifest, offset int64) error {
 	// A manifest lists the object's parts. An object without one is a single stream.
 	if r.Is(rows.FlagManifest) {
-		ordinal, at := m.OrdinalAt(offset), int64(0)
-		err := m.Each(ordinal, func(o int, off int64, p *rows.Part) bool {
-			ordinal, at = o, off
+		b.manifest, b.ordinal = m, m.OrdinalAt(offset)
+		var at int64
+		err := m.Each(b.ordinal, func(o int, off int64, p *rows.Part) bool {
+			b.ordinal, at = o, off
 			return off+p.Size <= offset
 		})
 		b.skip = offset - at
 		b.parts = func() (p *rows.Part, err error) {
-			err = m.Each(ordinal, func(_ int, _ int64, q *rows.Part) bool {
+			err = m.Each(b.ordinal, func(_ int, _ int64, q *rows.Part) bool {
 				p = q
 				return false
 			})
-			ordinal++
+			b.ordinal++
 			return p, err
 		}
 		return err
@@ -130,15 +134,21 @@ func (b *encryptedBody) open() error {
 		if end := b.skip + b.left; end < p.Size {
 			upTo = min(upTo, (end+payload-1)/payload*rows.EncryptedBlock)
 		}
+		further := rows.EncryptedSize(max(b.skip+b.left-p.Size, 0), b.layers)
 		b.skip -= int64(b.block) * payload
-		return b.openPieces(p.Pieces, from, upTo-from)
+		return b.openPieces(p.Pieces, from, upTo-from, further)
 	}
 }
 
-func (b *encryptedBody) openPieces(pieces []blobref.Ref, from, length int64) error {
-	b.bodies.leases.AcquireRead(b.reader) // acquire the lease once more, because closing the blobBody also releases it
-	b.cur = &blobBody{bodies: b.bodies, ctx: b.ctx, reader: b.reader, left: length, pieces: pieces, skip: from}
-	b.cur.cold, b.curRemaining = b.cold, length
+// openPieces opens a range of the ciphertext of a stream. About further bytes of the following streams will be read.
+func (b *encryptedBody) openPieces(pieces []blobref.Ref, from, length, further int64) error {
+	if b.cur == nil {
+		b.bodies.leases.AcquireRead(b.reader) // once more, because closing the blobBody also releases the lease
+		b.cur = &blobBody{bodies: b.bodies, ctx: b.ctx, reader: b.reader, cold: b.cold, manifest: b.manifest}
+	}
+	b.cur.pieces, b.cur.skip, b.cur.left = pieces, from, length
+	b.cur.ordinal, b.cur.further = b.ordinal, further
+	b.curRemaining = length
 	return b.cur.advance()
 }
 
@@ -168,9 +178,6 @@ func (b *encryptedBody) fill() error {
 // read reads the next blocks.
 func (b *encryptedBody) read() error {
 	if b.curRemaining == 0 {
-		if err := b.closeCurrent(); err != nil {
-			return err
-		}
 		if err := b.open(); err != nil {
 			return err
 		}
