@@ -107,12 +107,12 @@ func (r *batchRun) commitTogether(ctx context.Context, changes []*keyChange) err
 	txs, unread := make([]keyTx, len(byKey)), make([]error, len(byKey))
 	inParallel(len(txs), r.readers(), func(i int) {
 		txs[i].begin(reading, r.writer, r.b, byKey[i][0].key)
-		unread[i] = txs[i].readCurrent()
+		unread[i] = txs[i].guessCurrent()
 	})
 	inParallel(len(txs), r.deciders, func(i int) {
 		err := unread[i]
 		if err == nil {
-			err = txs[i].plan(byKey[i])
+			err = txs[i].planOnGuess(byKey[i])
 		}
 		if err != nil {
 			txs[i] = keyTx{}
@@ -149,9 +149,27 @@ func (r *batchRun) commitTogether(ctx context.Context, changes []*keyChange) err
 	return err
 }
 
-// plan decides the changes of tx's key one after the other, sets their results, and collects in tx those that succeed.
-// tx has read the current version.
-func (tx *keyTx) plan(changes []*keyChange) error {
+// planOnGuess is plan for a tx that has only guessed the current version. The node's replica is recent enough, so the
+// guess can be wrong only in that a key of a versioned bucket is absent (index.probe). The commit verifies that for the
+// changes that it makes, but nothing would for a refusal.
+func (tx *keyTx) planOnGuess(changes []*keyChange) error {
+	made, err := tx.plan(changes)
+	if err != nil || made == len(changes) || tx.stored != nil || tx.b.Versioning == VersioningOff {
+		return err
+	}
+	ctx, wr, b := tx.ctx, tx.writer, tx.b
+	*tx = keyTx{}
+	tx.begin(ctx, wr, b, changes[0].key)
+	if err := tx.readCurrent(); err != nil {
+		return err
+	}
+	_, err = tx.plan(changes)
+	return err
+}
+
+// plan decides the changes of tx's key one after the other, and sets their results. It collects in tx those that change
+// something, and returns their number.
+func (tx *keyTx) plan(changes []*keyChange) (made int, _ error) {
 	if len(changes) > 1 {
 		tx.written = map[string]int{}
 	}
@@ -159,18 +177,19 @@ func (tx *keyTx) plan(changes []*keyChange) error {
 		// A change that is refused may have begun to fill its batch, so each has its own.
 		var step keyTx
 		if err := step.follow(tx); err != nil {
-			return err
+			return 0, err
 		}
 		if c.err = c.fn(&step); c.err == nil {
 			tx.absorb(&step)
+			made++
 		} else if errors.Is(c.err, errNoChange) {
 			c.err = nil
 		}
 	}
-	if len(tx.batch.Ops) == 0 {
-		return nil
+	if made == 0 {
+		return 0, nil
 	}
-	return tx.seal()
+	return made, tx.seal()
 }
 
 // follow begins a transaction that sees the key as it will be after the commit of earlier.

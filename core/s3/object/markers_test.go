@@ -93,6 +93,23 @@ func TestKeyIsNotMissedWhileAnObjectReplacesItsDeleteMarker(t *testing.T) {
 	store.afterMiss = replace
 	w.put("bkt", "k", nil)
 	wantList(t, w.versionsOf("bkt"), "k latest", "k", "k marker", "k", "k marker")
+
+	// Only the delete marker, or the object that replaces it, can fail this condition.
+	w.deleteKey("k", "")
+	store.afterMiss = replace
+	size := int64(99)
+	entry := object.DeleteInput{Key: "k", Conditions: object.WriteConditions{IfMatchSize: &size}}
+	for _, d := range w.DeleteMany(ctx, alice, "bkt", []object.DeleteInput{entry, entry}) {
+		wantErr(t, d.Err, errs.Precondition, object.PreconditionFailed)
+	}
+
+	// A refusal has no commit that would notice the mistake.
+	w.deleteKey("k", "")
+	store.afterMiss = replace
+	entry.Conditions = object.WriteConditions{IfMatch: etagOf(nil)}
+	for _, d := range w.DeleteMany(ctx, alice, "bkt", []object.DeleteInput{entry, entry}) {
+		wantErr(t, d.Err, errs.Precondition, object.PreconditionFailed)
+	}
 }
 
 func TestNodeThatMissedTheStartOfVersioningFindsDeleteMarkers(t *testing.T) {
