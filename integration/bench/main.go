@@ -19,6 +19,7 @@
 //	go run ./integration/bench -session            a session of a role against the root's key
 //	go run ./integration/bench -backup             requests beside a backup
 //	go run ./integration/bench -tenants            a modest tenant beside one that is full, and that floods the server
+//	go run ./integration/bench -prune              PUTs of two accounts, while one floods another bucket with DeleteObjects
 //	go run ./integration/bench -scale              growth to 1,000,000 objects, start-up time, memory under load
 //	go run ./integration/bench -growth             with the index in MySQL: 3 and 9 nodes, -objects and -million objects
 //	go run ./integration/bench -nodes 3            a cluster
@@ -59,6 +60,7 @@ type config struct {
 	session   bool
 	ceiling   bool
 	tenants   bool
+	prune     bool
 	percent   int  // for -tenants: how full the first tenant is
 	fill      bool // for -lifecycle: only create the versions
 	objects   int  // number of objects for listings
@@ -91,6 +93,7 @@ func main() {
 		"measure a listing of -million versions and a lifecycle pass over them instead")
 	flag.BoolVar(&c.backup, "backup", false, "measure requests with and without a backup beside them instead")
 	flag.BoolVar(&c.tenants, "tenants", false, "measure what one tenant does to another instead")
+	flag.BoolVar(&c.prune, "prune", false, "measure PUTs beside a flood of DeleteObjects instead")
 	flag.IntVar(&c.percent, "percent", 100, "with -tenants: the part of the default quotas that the first tenant fills")
 	flag.BoolVar(&c.session, "session", false,
 		"compare a session of a role with the root's key, instead of our server with a peer")
@@ -164,6 +167,9 @@ func run(ctx context.Context, c config) error {
 	}
 	if c.growth {
 		return runGrowth(ctx, c, opts)
+	}
+	if c.prune {
+		return runPrune(ctx, c, opts)
 	}
 	if c.tenants {
 		return runTenants(ctx, c, opts)
