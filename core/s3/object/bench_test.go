@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -178,9 +179,10 @@ func BenchmarkEncrypted(b *testing.B) {
 }
 
 // BenchmarkListBehindMarkers lists the first page of a bucket in which 100,000 delete markers precede the objects. With
-// "deleted", the markers hide objects, whose former rows the metadata store must skip until it has compacted them.
+// "deleted", the markers hide objects, whose former rows the metadata store skips until it has compacted them. With
+// "settled", an earlier listing has made it do that.
 func BenchmarkListBehindMarkers(b *testing.B) {
-	for _, markers := range []string{"none", "absent", "deleted"} {
+	for _, markers := range []string{"none", "absent", "deleted", "settled"} {
 		b.Run("markers="+markers, func(b *testing.B) {
 			w := diskWorld(b)
 			w.versioned("bkt")
@@ -195,11 +197,15 @@ func BenchmarkListBehindMarkers(b *testing.B) {
 				})
 			}
 			fill(numbered("z", 2000))
-			if markers == "deleted" {
+			if markers == "deleted" || markers == "settled" {
 				fill(hidden)
 			}
 			if markers != "none" {
 				w.deleteAll(hidden)
+			}
+			if markers == "settled" {
+				w.list(object.ListInput{Bucket: "bkt", MaxKeys: 1000})
+				time.Sleep(15 * time.Second)
 			}
 			for b.Loop() {
 				p := w.list(object.ListInput{Bucket: "bkt", MaxKeys: 1000})

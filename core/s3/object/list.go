@@ -185,6 +185,9 @@ func (l *lister) scan(ctx context.Context, it kv.Iterator, id rows.BucketID) err
 	head := rows.BucketPrefix(rows.FamObject, id)
 	row := l.next
 	l.next = nil
+	if embedded, ok := it.(interface{ CompactSkipped(from []byte) int }); ok {
+		defer embedded.CompactSkipped(row) // so that later listings need not step over the rows of deleted objects
+	}
 	var rec record
 	var err error
 	scanned := 0

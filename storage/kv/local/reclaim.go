@@ -66,6 +66,7 @@ func (st *pebbleStore) reclaim() {
 				st.log.Warn("the space of deleted rows was not freed", "shard", sh.id, "err", err)
 			}
 		}
+		st.compactSparse()
 	}
 }
 
@@ -94,6 +95,12 @@ func (st *pebbleStore) compact(ctx context.Context, sh *shard) error {
 		(free < st.cfg.MemTableBytes || free+sh.deleted.Load() < st.Size(sh.id, nil, nil)) {
 		return nil // the rows that remain are written before the old tables are removed
 	}
+	sh.deleted.Store(0)
+	lower, upper := fsm.UserBounds(sh.id, nil, nil)
+	return st.compactRange(ctx, lower, upper)
+}
+
+func (st *pebbleStore) compactRange(ctx context.Context, lower, upper []byte) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() { // Pebble would wait forever for a flush that cannot end
@@ -104,7 +111,5 @@ func (st *pebbleStore) compact(ctx context.Context, sh *shard) error {
 		case <-st.guard.Failed():
 		}
 	}()
-	sh.deleted.Store(0)
-	lower, upper := fsm.UserBounds(sh.id, nil, nil)
 	return readError(st.db.Compact(ctx, lower, upper, true))
 }

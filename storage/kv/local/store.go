@@ -80,6 +80,7 @@ type pebbleStore struct {
 	onDamage atomic.Pointer[func(error) error]
 	space    spaceState
 	pressure pressure
+	sparse   sparseRanges
 	stalls   atomic.Uint64
 	commits  atomic.Uint64
 	conflict atomic.Uint64

@@ -84,8 +84,8 @@ func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
 	if o.Upper != nil && bytes.Compare(o.Lower, o.Upper) > 0 {
 		o.Upper = o.Lower
 	}
-	it := &iterator{st: v.st, shard: v.shard}
 	lower, upper := fsm.UserBounds(v.shard, o.Lower, o.Upper)
+	it := &iterator{st: v.st, shard: v.shard, upper: upper}
 	it.it, it.err = v.snap.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	return it
 }
@@ -107,6 +107,7 @@ type iterator struct {
 	// it is nil after Close, or if the iterator could not be opened.
 	it    *pebble.Iterator
 	shard kv.Shard
+	upper []byte // the upper bound, as a Pebble key
 	seek  []byte // scratch: a Pebble key
 	value []byte // value of the current key, with its revision; nil until it is read
 	err   error
