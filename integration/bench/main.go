@@ -19,8 +19,9 @@
 //	go run ./integration/bench -session            a session of a role against the root's key
 //	go run ./integration/bench -backup             requests beside a backup
 //	go run ./integration/bench -tenants            a modest tenant beside one that is full, and that floods the server
-//	go run ./integration/bench -prune              PUTs of two accounts, while one floods another bucket with DeleteObjects
+//	go run ./integration/bench -beside-prune       PUTs of two accounts, while one floods another bucket with DeleteObjects
 //	go run ./integration/bench -scale              growth to 1,000,000 objects, start-up time, memory under load
+//	go run ./integration/bench -fill-and-prune     -million small objects into one bucket, step by step, and their deletion
 //	go run ./integration/bench -growth             with the index in MySQL: 3 and 9 nodes, -objects and -million objects
 //	go run ./integration/bench -nodes 3            a cluster
 //	go run ./integration/bench -before PROGRAM     beside another version with as many nodes; -minio does so for MinIO
@@ -53,14 +54,17 @@ type config struct {
 	repair    bool
 	nodes     int
 	minio     string
-	minioIP   string
+	nodeIP    string
+	delay     time.Duration
+	prefill   int
+	prune     bool
 	before    string
 	lifecycle bool
 	backup    bool
 	session   bool
 	ceiling   bool
 	tenants   bool
-	prune     bool
+	neighbor  bool // PUTs beside a prune
 	percent   int  // for -tenants: how full the first tenant is
 	fill      bool // for -lifecycle: only create the versions
 	objects   int  // number of objects for listings
@@ -86,14 +90,18 @@ func main() {
 	flag.BoolVar(&c.repair, "repair", false, "measure erasure codes and repair instead; -only takes degraded, idle or busy")
 	flag.IntVar(&c.nodes, "nodes", 1, "nodes of each cluster")
 	flag.StringVar(&c.minio, "minio", "", "the MinIO binary, for example from conda-forge's minio-server")
-	flag.StringVar(&c.minioIP, "minio-ip", "127.0.0.1", "address of MinIO, which refuses loopback in a container")
+	flag.StringVar(&c.nodeIP, "node-ip", "127.0.0.1",
+		"address at which the nodes of a cluster reach each other; MinIO refuses loopback in a container")
+	flag.DurationVar(&c.delay, "delay", 0, "round-trip time between nodes; needs -node-ip and a network namespace")
+	flag.IntVar(&c.prefill, "prefill", 0, "objects of 4 KiB that each server gets before the first scenario")
+	flag.BoolVar(&c.prune, "fill-and-prune", false, "measure filling and emptying a bucket of -million objects instead")
 	flag.StringVar(&c.before, "before", "", "the binary of another version of Aureole")
 	flag.IntVar(&c.objects, "objects", 100_000, "objects of the listing scenarios")
 	flag.BoolVar(&c.lifecycle, "lifecycle", false,
 		"measure a listing of -million versions and a lifecycle pass over them instead")
 	flag.BoolVar(&c.backup, "backup", false, "measure requests with and without a backup beside them instead")
 	flag.BoolVar(&c.tenants, "tenants", false, "measure what one tenant does to another instead")
-	flag.BoolVar(&c.prune, "prune", false, "measure PUTs beside a flood of DeleteObjects instead")
+	flag.BoolVar(&c.neighbor, "beside-prune", false, "measure PUTs beside a flood of DeleteObjects instead")
 	flag.IntVar(&c.percent, "percent", 100, "with -tenants: the part of the default quotas that the first tenant fills")
 	flag.BoolVar(&c.session, "session", false,
 		"compare a session of a role with the root's key, instead of our server with a peer")
@@ -168,8 +176,8 @@ func run(ctx context.Context, c config) error {
 	if c.growth {
 		return runGrowth(ctx, c, opts)
 	}
-	if c.prune {
-		return runPrune(ctx, c, opts)
+	if c.neighbor {
+		return runBesidePrune(ctx, c, opts)
 	}
 	if c.tenants {
 		return runTenants(ctx, c, opts)
@@ -181,6 +189,9 @@ func run(ctx context.Context, c config) error {
 	defer server.Kill()
 	if c.scale {
 		return runScale(ctx, c, server)
+	}
+	if c.prune {
+		return runFillAndPrune(ctx, c, server)
 	}
 	if c.backup {
 		return runBackup(ctx, c, server)

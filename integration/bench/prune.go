@@ -1,96 +1,130 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
-	"errors"
 	"fmt"
-	"sync"
+	"os"
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
-	"github.com/aureole-cloud/aureole/integration/tenant"
+	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-const (
-	pruneClients = 32
-	// goalPrune is the factor by which a PUT beside a prune may be slower in the pruning account than in another one.
-	goalPrune = 3.0
-)
+// keysPerDelete is the most that DeleteObjects allows.
+const keysPerDelete = 1000
 
-// pruneCall returns a DeleteObjects for 1,000 keys of the versioned bucket "pruned".
-func pruneCall(n int) tenant.Call {
+// removeMany deletes the keys with the numbers [from, to) by one DeleteObjects call.
+func (c *client) removeMany(bucket string, key func(int) string, from, to int) error {
 	body := []byte("<Delete><Quiet>true</Quiet>")
-	for i := range 1000 {
-		body = fmt.Appendf(body, "<Object><Key>%03d/%04d</Key></Object>", n, i)
+	for n := from; n < to; n++ {
+		body = fmt.Appendf(body, "<Object><Key>%s</Key></Object>", key(n))
 	}
 	body = append(body, "</Delete>"...)
 	sum := md5.Sum(body)
-	return tenant.REST("s3", "POST", "/pruned?delete", body).
-		With("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
-}
-
-// runPrune measures small PUTs while tenant A floods another bucket with DeleteObjects: first those of A alone, and
-// then those of A and of tenant B together. It returns an error if the goal is missed.
-func runPrune(ctx context.Context, c config, opts harness.Options) error {
-	opts.Args = append(opts.Args, "--hypervisor", "test")
-	s, err := harness.New(opts)
-	if err != nil {
+	r := c.reset("POST", "/"+bucket, "delete=")
+	r.Body, r.SHA256 = body, wire.Hash(body)
+	r.Set("content-md5", base64.StdEncoding.EncodeToString(sum[:]))
+	c.listing.Reset()
+	if err := c.want(200, func(b []byte) error { _, err := c.listing.Write(b); return err }); err != nil {
 		return err
 	}
-	defer s.Kill()
-	var tenants [2]*resident
-	for i, name := range []string{"A", "B"} {
-		if tenants[i], err = newResident(ctx, s, name, func(int) int { return 2 }); err != nil {
-			return err
-		}
-		defer tenants[i].Close()
+	if bytes.Contains(c.listing.Bytes(), []byte("<Error>")) {
+		return fmt.Errorf("DeleteObjects has failed for some keys: %.300s", c.listing.Bytes())
 	}
-	a, b := tenants[0], tenants[1]
-	for _, call := range []tenant.Call{
-		tenant.REST("s3", "PUT", "/pruned", nil),
-		tenant.REST("s3", "PUT", "/pruned?versioning",
-			[]byte("<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")),
-	} {
-		if _, err := a.Do(call); err != nil {
-			return err
-		}
+	return nil
+}
+
+// pruneScenario returns a scenario that deletes objects as backup tools do. Writing them is not measured.
+func pruneScenario() scenario {
+	return scenario{name: "prune", title: "DeleteObjects of 1,000 keys, 1 client, calls",
+		run: func(ctx context.Context, e *env) (sample, error) {
+			prefix, calls := fmt.Sprintf("prune-%d", e.round), 5
+			if e.quick {
+				calls = 1
+			}
+			if err := e.fill(ctx, prefix, 4*kib, calls*keysPerDelete); err != nil {
+				return sample{}, err
+			}
+			key := func(n int) string { return keyOf(prefix, n) }
+			return drive(ctx, e.target, e.workers(1, func(c *client, seq int) (int64, error) {
+				return 0, c.removeMany(e.bucket, key, seq*keysPerDelete, (seq+1)*keysPerDelete)
+			}), 0, calls)
+		}}
+}
+
+// scatteredKey returns the n-th of distinct keys in no order, like those of a content-addressed store.
+func scatteredKey(n int) string { return fmt.Sprintf("data/%016x", uint64(n)*0x9e3779b97f4a7c15) }
+
+// runFillAndPrune puts c.million objects of 100 bytes into one bucket in 20 steps, and deletes them again. It prints a
+// Markdown table of the steps, how much space returns, and the time of a listing afterwards.
+func runFillAndPrune(ctx context.Context, c config, server *harness.Server) error {
+	const steps, size = 20, 100
+	e := newEnv(c, ourTarget(server))
+	defer e.close()
+	if err := e.prepare(); err != nil {
+		return err
 	}
-	prunes := make([]tenant.Call, 4*pruneClients)
-	for n := range prunes {
-		prunes[n] = pruneCall(n)
-	}
-	put := func(r *resident) (sample, error) {
-		return r.measure(ctx, c.duration, 1, r.object("PUT", "small", harness.Bytes(1, 4*kib)))
-	}
-	var ratios []float64
-	for round := range c.rounds {
-		time.Sleep(6 * time.Second) // until B no longer competes
-		quiet, err := put(a)
+	bodies, perStep := e.payloads(size, 64), max(c.million/steps, 1)
+	fmt.Println("| objects | PUTs a second | p99 | CPU for a PUT | memory | written for a PUT | on disk |")
+	fmt.Println("|--:|--:|--:|--:|--:|--:|--:|")
+	var full int64
+	for step := range steps {
+		before := e.writtenBytes()
+		s, err := drive(ctx, e.target, e.workers(32, func(c *client, seq int) (int64, error) {
+			return 0, c.put(e.bucket, scatteredKey(step*perStep+seq), bodies.at(seq), false)
+		}), 0, perStep)
 		if err != nil {
 			return err
 		}
-		var pruned, alone, own, other sample
-		var failures [4]error
-		var running sync.WaitGroup
-		running.Go(func() { pruned, failures[0] = a.measure(ctx, 2*c.duration, pruneClients, prunes...) })
-		alone, failures[1] = put(a)
-		running.Go(func() { other, failures[2] = put(b) })
-		own, failures[3] = put(a)
-		running.Wait()
-		if err := errors.Join(failures[:]...); err != nil {
+		if full, err = harness.DiskUsage(e.data...); err != nil {
 			return err
 		}
-		fmt.Printf("round %d: p50 of a PUT %.1f ms; beside the prune %.1f ms; with B, %.1f ms for A and %.1f ms for B; "+
-			"%.0f keys deleted per second\n", round+1, ms(quiet.P50), ms(alone.P50), ms(own.P50), ms(other.P50),
-			1000*pruned.rate())
-		ratios = append(ratios, ms(max(alone.P50, own.P50))/ms(other.P50))
+		fmt.Printf("| %d | %.0f | %.1f ms | %.0f µs | %.0f MiB | %d bytes | %.0f MiB |\n", (step+1)*perStep, s.rate(),
+			s.P99.Seconds()*1e3, s.cpuPer1000()*1e3, mibs(s.PeakRSS), (e.writtenBytes()-before)/int64(perStep), mibs(full))
 	}
-	ratio := measurementOf(ratios).median
-	fmt.Printf("a PUT of the pruning account takes %.1f times as long as one of another account\n", ratio)
-	if ratio > goalPrune {
-		return fmt.Errorf("the goal is %v times", goalPrune)
+	total := steps * perStep
+	s, err := drive(ctx, e.target, e.workers(4, func(c *client, seq int) (int64, error) {
+		return 0, c.removeMany(e.bucket, scatteredKey, seq*keysPerDelete, min((seq+1)*keysPerDelete, total))
+	}), 0, (total+keysPerDelete-1)/keysPerDelete)
+	if err != nil {
+		return err
 	}
-	return nil
+	fmt.Printf("\nDeleteObjects removed %.0f objects a second, for %.0f µs of CPU each.\n",
+		float64(total)/s.Elapsed.Seconds(), float64(s.CPU.Microseconds())/float64(total))
+	return watchEmptyBucket(ctx, e, full)
+}
+
+// watchEmptyBucket prints the disk usage and the time of a listing, until nine tenths of full have returned or ten
+// minutes have passed.
+func watchEmptyBucket(ctx context.Context, e *env, full int64) error {
+	for deleted := time.Now(); ctx.Err() == nil; time.Sleep(20 * time.Second) {
+		began := time.Now()
+		if keys, _, _, err := e.clients[0].page(e.bucket, "list-type=2"); err != nil {
+			return err
+		} else if keys > 0 {
+			return fmt.Errorf("the emptied bucket lists %d keys", keys)
+		}
+		listing := time.Since(began)
+		used, err := harness.DiskUsage(e.data...)
+		if err != nil {
+			return err
+		}
+		fmt.Printf("After %.0f s, %.0f MiB were on disk, and a listing took %.1f ms.\n", began.Sub(deleted).Seconds(),
+			mibs(used), listing.Seconds()*1e3)
+		if used < full/10 || time.Since(deleted) > 10*time.Minute {
+			return nil
+		}
+	}
+	return ctx.Err()
+}
+
+// writtenBytes returns how many bytes the server has caused the kernel to write to disks, or 0 if that is unknown.
+func (t *target) writtenBytes() (n int64) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", t.pid()))
+	_, rest, _ := bytes.Cut(text, []byte("\nwrite_bytes:"))
+	_, _ = fmt.Sscan(string(rest), &n)
+	return n
 }

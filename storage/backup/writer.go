@@ -23,6 +23,7 @@ type Options struct {
 	BinaryVersion string          // version of the binary
 	Server        json.RawMessage // stored unchanged in the manifest
 	Source        string          // see Manifest
+	Settings      []string        // see Manifest
 
 	Scheduled bool  // see Manifest
 	Epoch     int64 // see Manifest
@@ -53,6 +54,8 @@ type Writer struct {
 	unlock func() error
 	held   context.Context // canceled when the lock of the repository is lost
 	ctx    context.Context // canceled with held, and when a piece cannot be written
+
+	prevTiered []Hash // the tiered index of the newest trusted backup that has one
 
 	uploads  *errgroup.Group
 	claiming sync.Mutex
@@ -89,6 +92,9 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 		}
 		if l.Err == nil && (o.Trusted == nil || o.Trusted(l.Manifest)) {
 			w.prev = l.Manifest
+			if w.prev.Tiered != nil {
+				w.prevTiered = w.prev.Tiered
+			}
 		}
 	}
 	// SSTable names are unique only within one metadata store.
@@ -111,6 +117,7 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 	w.m = Manifest{
 		Format: formatVersion, Created: o.Created.UTC().Truncate(time.Millisecond), BinaryVersion: o.BinaryVersion,
 		Server: o.Server, Source: o.Source, Number: last + 1, Scheduled: o.Scheduled, Epoch: o.Epoch,
+		Settings: o.Settings,
 	}
 	return w, nil
 }

@@ -157,10 +157,16 @@ func Routes() []Route {
 		route("WarmImage", "PUT images/{id}/warm?type", SocketOnly, h.warmImage),
 		stream("AddImage", "images", h.addImage),
 		stream("CreateBackupSnapshot", "snapshots", h.snapshot),
+		// This is a GET, so that the audit log has an event for the snapshot and not one for each blob.
+		{
+			Action: "GetTieredBlob", Method: http.MethodGet, Path: "backups/tiered", Reach: SocketOnly,
+			stream: h.tieredBlob,
+		},
 		route("PutBackupSchedule", "PUT backups/schedule", SocketOnly, h.putBackupSchedule),
 		route("DeleteBackupSchedule", "DELETE backups/schedule", SocketOnly, h.deleteBackupSchedule),
 		route("RecordBackup", "PUT backups/last", SocketOnly, h.recordBackup),
 		route("RestoreBucket", "POST backups/restores", SocketOnly, h.restoreBucket),
+		route("RestoreKey", "POST backups/key-restores", SocketOnly, h.restoreKey),
 		route("SalvageObjects", "POST salvage", SocketOnly, h.salvage),
 		route("MapStorageClass", "PUT cold/classes/{class}", SocketOnly, h.mapClass),
 		route("ForgetBackups", "DELETE cold/backups?place", SocketOnly, h.forgetBackups),

@@ -1,4 +1,5 @@
-// Package backups runs scheduled backups, records the last successful one, and restores buckets into a running server.
+// Package backups runs scheduled backups, records the last successful one, and restores buckets and KMS keys into a
+// running server.
 //
 // # Guarantees
 //
@@ -22,6 +23,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/incarnation"
 	"github.com/aureole-cloud/aureole/core/resource/table"
@@ -40,10 +42,12 @@ import (
 type Config struct {
 	Store         kv.Store
 	Sealer        *iam.Sealer
+	Keys          *kms.Service
 	Objects       *object.Service
 	Snapshots     *recovery.Snapshotter
 	DataDir       string
-	BinaryVersion string // version of the binary
+	BinaryVersion string   // version of the binary
+	Settings      []string // of this node, without secrets
 	Network       platform.Network
 
 	Logger      *slog.Logger
@@ -134,7 +138,7 @@ func PrepareCopy(ctx context.Context, store kv.Store, m *backup.Manifest, from D
 	}
 	return update(ctx, store, func(s *state) {
 		if m.Complete() {
-			s.Last = &Backup{ID: m.ID(), Time: m.Created, Destination: from.String()}
+			s.Last = new(Describe(m, from))
 		}
 	})
 }

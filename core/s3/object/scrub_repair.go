@@ -28,6 +28,7 @@ type repairJob struct {
 	exists   bool
 	lost     []collector.Reference // blobs that are still to be repaired
 	unknown  error                 // why some other blob could not be checked
+	keyLost  error                 // see keyLostError
 	failures error
 }
 
@@ -92,9 +93,15 @@ func (s *Scrubber) examine(ctx context.Context, l storedLoss, read probe) (*repa
 	all, err := s.objects.Collector.Blobs(ctx, l.item)
 	job := &repairJob{storedLoss: l, exists: len(all) > 0}
 	for _, r := range all {
-		if why := read(r); isLoss(why) && !errors.Is(why, collector.ErrRowLost) {
+		if l.KMSKey != "" && r.DataKey == nil {
+			continue
+		}
+		switch why := read(r); {
+		case lostKey(why) != "":
+			job.keyLost = why
+		case isLoss(why) && !errors.Is(why, collector.ErrRowLost):
 			job.lost = append(job.lost, r)
-		} else if why != nil {
+		case why != nil:
 			job.unknown = why
 		}
 	}
@@ -166,25 +173,33 @@ func (s *Scrubber) restore(ctx context.Context, job *repairJob, from blobSource)
 	if !job.lost[0].Cold.IsZero() {
 		return s.restoreTiered(ctx, job, from)
 	}
-	for pool := s.objects.bodies.blobs; len(job.lost) > 0; job.lost = job.lost[1:] {
-		r := job.lost[0]
-		if pool.Check(ctx, r.Ref, true) == nil { // repaired for a copy, or by another node
-			continue
-		}
-		data, err := from(ctx, r.Ref)
-		if err != nil {
-			return err
-		}
-		have, _ := pool.Locate(ctx, r.Ref) // any surviving header will do
-		owner, err := pool.Owner(ctx, have)
-		if err != nil {
-			owner = r.Owner.Encode()
-		}
-		if err := pool.Restore(ctx, r.Ref, owner, data); err != nil {
+	for ; len(job.lost) > 0; job.lost = job.lost[1:] {
+		if err := s.restoreBlob(ctx, job.lost[0], from); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (s *Scrubber) restoreBlob(ctx context.Context, r collector.Reference, from blobSource) error {
+	// A read and the device that it has failed on report the same corruption, so two repairs often begin at once.
+	mu := &s.blobLocks[r.Ref.ID[len(r.Ref.ID)-1]]
+	mu.Lock()
+	defer mu.Unlock()
+	pool := s.objects.bodies.blobs
+	if pool.Check(ctx, r.Ref, true) == nil { // repaired for a copy, or by another node
+		return nil
+	}
+	data, err := from(ctx, r.Ref)
+	if err != nil {
+		return err
+	}
+	have, _ := pool.Locate(ctx, r.Ref) // any surviving header will do
+	owner, err := pool.Owner(ctx, have)
+	if err != nil {
+		owner = r.Owner.Encode()
+	}
+	return pool.Restore(ctx, r.Ref, owner, data)
 }
 
 func (s *Scrubber) versionOf(ctx context.Context, i collector.Item) (*bodyMove, error) {
@@ -218,34 +233,53 @@ func (s *Scrubber) restoreTiered(ctx context.Context, job *repairJob, from blobS
 
 // finish stores the outcome of a job.
 func (s *Scrubber) finish(ctx context.Context, job *repairJob, res *ScrubResult) error {
-	if len(job.lost) == 0 && job.unknown == nil {
+	intact := len(job.lost) == 0 && job.unknown == nil
+	if intact && job.keyLost == nil {
 		if job.exists {
 			res.Repaired++
 			s.log.Info("an object's data is readable again", "bucket", job.Bucket, "key", job.Key,
 				"version", job.Version)
 		}
-		return s.updateLoss(ctx, job.item, func(l *Loss) { *l = Loss{} })
+		return s.updateExamined(ctx, job, func(l *Loss) { *l = Loss{} })
 	}
 	job.Tried = time.Now().UTC()
+	key := job.KMSKey
+	if intact {
+		key, job.failures = lostKey(job.keyLost), job.keyLost
+	}
 	job.Reason = lossReason(cmp.Or(job.unknown, job.failures,
 		errors.New("there is neither a scheduled backup nor a copy in a paired region")))
 	if !job.Dismissed {
 		res.Lost++
 		res.list(job.Loss)
 	}
+	return s.updateExamined(ctx, job, func(l *Loss) { l.Tried, l.Reason, l.KMSKey = job.Tried, job.Reason, key })
+}
+
+// updateExamined changes the loss of a job, unless it is gone, or a job that has checked only the key is overtaken by a
+// loss of data.
+func (s *Scrubber) updateExamined(ctx context.Context, job *repairJob, change func(*Loss)) error {
 	return s.updateLoss(ctx, job.item, func(l *Loss) {
-		if !l.Found.IsZero() {
-			l.Tried, l.Reason = job.Tried, job.Reason
+		if !l.Found.IsZero() && (job.KMSKey == "" || l.KMSKey != "") {
+			change(l)
 		}
 	})
 }
 
-// repairPrefix reads the local data of the objects with a prefix, and repairs what is lost from a backup.
+// repairPrefix reads the local data of the objects with a prefix, checks their tiered data as a scrub does, and repairs
+// what is lost from a backup.
 func (s *Scrubber) repairPrefix(
 	ctx context.Context, b *bucket, prefix string, saved SavedBlobs,
 ) (res ScrubResult, _ error) {
 	in := &collector.Scope{Bucket: b.ID, From: prefix, To: string(keys.PrefixEnd([]byte(prefix)))}
-	if err := s.check(ctx, in, s.newProbe(ctx, true).localOnly, &res); err != nil {
+	local, tiered := s.newProbe(ctx, true), s.newProbe(ctx, false)
+	read := func(r collector.Reference) error {
+		if r.Cold.IsZero() {
+			return local(r)
+		}
+		return tiered(r)
+	}
+	if err := s.check(ctx, in, read, &res); err != nil {
 		return res, err
 	}
 	err := s.repairNow(ctx, in, func(_ context.Context, use func(SavedBlobs) bool) error {
