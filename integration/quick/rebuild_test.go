@@ -95,6 +95,11 @@ func testRebuild(t *testing.T, nodes []*cloudtest.Node, lost ...string) {
 	awaitLoad := newClient(t, first).writeUntilStopped()
 	time.Sleep(20 * time.Second) // past the first checkpoint
 	old, alice := c.putEveryKind("old/", 0), c.createUser(allow("s3:GetObject", ""))
+	c.must(s3("PUT", "/versioned", ""))
+	c.must(s3("PUT", "/versioned?versioning",
+		"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"))
+	c.must(s3("PUT", "/versioned/hidden", ""))
+	c.must(deleteObjects("versioned", "<Object><Key>hidden</Key></Object><Object><Key>absent</Key></Object>"))
 	time.Sleep(32 * time.Second)
 	recent, failure := c.putEveryKind("recent/", 100), time.Now()
 	rebuild := []string{"rebuild"}
@@ -134,6 +139,8 @@ func testRebuild(t *testing.T, nodes []*cloudtest.Node, lost ...string) {
 	for path, body := range old {
 		newClient(t, nodes[len(nodes)-1]).wantBody(s3("GET", path, ""), body)
 	}
+	newClient(t, first).want(s3("GET", "/versioned", ""), "Key")
+	newClient(t, first).want(s3("GET", "/versioned?versions", ""), "Key", "absent", "hidden", "hidden")
 	alice.must(s3("GET", "/files/old/copy", ""))
 	alice.wantError(s3("PUT", "/files/denied", ""), "AccessDenied")
 	wantUnconfirmed(t, first, "a rebuild", true)
