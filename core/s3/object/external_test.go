@@ -138,12 +138,15 @@ func TestLongScansOutliveAView(t *testing.T) {
 		}
 		w.put("bkt", "a", nil)
 		w.put("bkt", "z", nil)
+		w.storeMarkersAmongObjects("bkt")
 		db.RowDelay = 100 * time.Millisecond
 		if page := w.list(object.ListInput{Bucket: "bkt", MaxKeys: 9}); len(page.Entries) != 2 || page.Truncated {
 			t.Errorf("the listing is %+v, want the two objects around the delete markers", page)
 		}
 		testutil.Must(t, w.scrub())
-		w.putRules("bkt", bucketconfig.LifecycleRule{Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}})
+		w.putRules("bkt", bucketconfig.LifecycleRule{
+			Transitions: []bucketconfig.Transition{{Days: new(1), Class: "GLACIER"}},
+		})
 		if r := w.pass(); r.Versions != 602 {
 			t.Errorf("a lifecycle pass has examined %d versions, want 602", r.Versions)
 		}
