@@ -224,6 +224,9 @@ node.key elsewhere: a restored server cannot start without it.`,
 		}
 		fmt.Fprintf(p.out, "%s: %d blobs, %s, of which %s are new; keys: %s\n", m.ID(), m.Blobs, bytesText(m.Bytes),
 			bytesText(m.NewBytes), m.Keys.Method)
+		if m.TieredBytes > 0 {
+			fmt.Fprintf(p.out, "It includes %s from remote tiers.\n", bytesText(m.TieredBytes))
+		}
 		if m.OmittedBytes > 0 && !includeTiered {
 			fmt.Fprintf(p.out, "It lacks the %s in remote tiers; see --include-tiered.\n", bytesText(m.OmittedBytes))
 		}

@@ -170,8 +170,8 @@ func printRestored(w io.Writer, r backups.Restored) error {
 		return fmt.Errorf("%w: it is missing the data of %d versions: %q", backup.ErrDamaged, r.Lost, r.LostKeys)
 	}
 	if r.Unreadable > 0 {
-		return fmt.Errorf("%d existing versions are still unreadable; see aureole admin losses, and try an older backup",
-			r.Unreadable)
+		return fmt.Errorf("%d existing versions are still unreadable; see aureole admin losses, and try an older "+
+			"backup; if their remote tier is gone, restore them into another bucket with --to", r.Unreadable)
 	}
 	return nil
 }

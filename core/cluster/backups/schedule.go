@@ -119,7 +119,7 @@ func (s *Service) DeleteSchedule(ctx context.Context) error {
 
 func (s *Service) destinationOf(st *state) (p Destination, _ error) {
 	if st.Schedule == nil {
-		return p, errs.New(errs.Invalid, "", "no backups are scheduled, so specify the backup destination")
+		return p, errs.New(errs.Invalid, "", "no backups are scheduled, so specify a destination with --from")
 	}
 	secret, err := s.cfg.Sealer.Open(states.Prefix, st.Sealed)
 	if err == nil {
