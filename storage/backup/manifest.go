@@ -15,7 +15,7 @@ import (
 
 // formatVersion is the format that this binary writes. It grows by one with every change that older releases could not
 // read.
-const formatVersion = 10
+const formatVersion = 11
 
 // timeFormat begins the name of a manifest, so that names sort by time.
 const timeFormat = "20060102T150405.000Z"

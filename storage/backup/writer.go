@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // Options are the options of a new backup.
@@ -49,7 +50,7 @@ type Writer struct {
 	prev   *Manifest // the newest trusted backup that can be read; nil if there is none
 	have   map[Hash]int64
 	m      Manifest
-	tables map[string]File // prev's sstables, by name
+	tables map[string]File // prev's sstables and blob files, by name
 	unlock func() error
 	held   context.Context // canceled when the lock of the repository is lost
 	ctx    context.Context // canceled with held, and when a piece cannot be written
@@ -94,7 +95,7 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 	// SSTable names are unique only within one metadata store.
 	if w.prev != nil && w.prev.Source == o.Source {
 		for _, f := range w.prev.Files {
-			if strings.HasSuffix(f.Name, ".sst") {
+			if pebbledb.Immutable(f.Name) {
 				w.tables[f.Name] = f
 			}
 		}
@@ -185,8 +186,8 @@ func (w *Writer) AddContent(data []byte) ([]Hash, error) {
 // next backup.
 const logPiece = 1 << 20
 
-// AddFile adds the file at path as a file of the metadata store. SSTables never change, so a table that an earlier
-// backup has is not read again. Every other file is passed to check first.
+// AddFile adds the file at path as a file of the metadata store. SSTables and blob files never change, so one that
+// an earlier backup has is not read again. Every other file is passed to check first.
 func (w *Writer) AddFile(name, path string, check func(ctx context.Context, path string) error) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -21,7 +21,7 @@ type step struct {
 func current() layout {
 	// No step converts anything yet. Each only locks out older releases, and says what the directory may now hold.
 	nothing := func(string) error { return nil }
-	return layout{schema: 11, steps: []step{
+	return layout{schema: 12, steps: []step{
 		{1, "may be that of a node", nothing},
 		{2, "may have shared object data, holes in segments and copies on several disks", nothing},
 		{3, "may have UEFI variables, nested virtualization and the tunnel keys of hosts", nothing},
@@ -32,6 +32,7 @@ func current() layout {
 		{8, "has usage, which every change must keep up to date", nothing},
 		{9, "may have suspended work, YAML 1.1 templates and zones that need a delegation", nothing},
 		{10, "may have volumes in Ceph, mirrors with bitmaps, and the mark of an unconfirmed copy", nothing},
+		{11, "may have blob files in the metadata store", nothing},
 	}}
 }
 

@@ -47,7 +47,7 @@ type checker struct {
 	exists  bool // the directory has a store
 	version *Version
 	logs    []fileMark     // damaged or missing
-	tables  []*DamageError // missing or truncated
+	tables  []*DamageError // tables and blob files that are missing or truncated
 }
 
 func (c *checker) path(name string) string { return c.fs.PathJoin(c.dir, name) }
@@ -101,7 +101,7 @@ func (c *checker) check() (mark, error) {
 // hasData reports whether a directory without a marker has files that only a complete store can have.
 func hasData(c *checker, names []string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
-		if strings.HasSuffix(name, ".sst") {
+		if Immutable(name) {
 			return true
 		}
 		st, err := c.fs.Stat(c.path(name))
@@ -146,7 +146,12 @@ func (c *checker) read(name string) ([]byte, error) {
 // intact returns the content of a manifest, and whether it matches the mark.
 func (c *checker) intact(name string, f fileMark) ([]byte, bool) {
 	p, err := c.read(name)
-	return p, err == nil && int64(len(p)) >= f.Size && crc32.Checksum(p[:f.Size], castagnoli()) == f.Checksum
+	return p, err == nil && f.matches(p)
+}
+
+// matches reports whether a manifest begins with the bytes that were synced.
+func (f fileMark) matches(p []byte) bool {
+	return int64(len(p)) >= f.Size && crc32.Checksum(p[:f.Size], castagnoli()) == f.Checksum
 }
 
 // checkManifest reads the whole manifest. The result is nil if the manifest has fields that this binary does not know.
@@ -173,7 +178,7 @@ func (c *checker) checkManifest(m *mark, name string) (*Version, error) {
 			return nil, err
 		}
 	}
-	v := &Version{Tables: make(map[uint64]Table)}
+	v := newVersion()
 	s := scan{r: bytes.NewReader(p), record: v.apply}
 	err := s.run()
 	if errors.Is(err, errEdit) {
@@ -266,19 +271,18 @@ func (c *checker) scanLog(name string, number uint64) (*scan, error) {
 	return s, s.run()
 }
 
-// checkTables checks that all tables of the manifest exist. Pebble verifies their content when it reads them.
+// checkTables checks that all tables and blob files of the manifest exist. Their content is verified when it is read.
 func (c *checker) checkTables(v *Version) error {
 	var errs []error
-	for _, t := range v.Tables {
-		name := fmt.Sprintf("%06d.sst", t.Number)
+	for name, size := range v.Files() {
 		d := DamageError{Path: c.path(name), Offset: -1, Reason: "it is missing"}
 		st, err := c.fs.Stat(d.Path)
 		switch {
-		case err == nil && (t.Size < 0 || st.Size() == t.Size):
+		case err == nil && (size < 0 || st.Size() == size):
 			continue
 		case err == nil:
-			d.Offset, d.Reason = min(st.Size(), t.Size),
-				fmt.Sprintf("it has %d bytes, but %d were written", st.Size(), t.Size)
+			d.Offset, d.Reason = min(st.Size(), size),
+				fmt.Sprintf("it has %d bytes, but %d were written", st.Size(), size)
 		case !oserror.IsNotExist(err):
 			return err
 		}

@@ -5,9 +5,10 @@
 //
 //   - [MarkedFS] records what Pebble has made durable, and [OpenMarked] compares that mark with the files.
 //   - [Repair] repairs flipped bits in logs, and reports what is lost.
-//   - [Guard] keeps Pebble from ending the process when a write fails.
+//   - [Guard] keeps Pebble from ending the process when a write fails, and verifies blob files.
+//   - [Guard.SeparateValues] keeps large values out of compactions.
 //   - [Scheduler] starts compactions, but none while the database is being opened.
-//   - [GetFiltered] reads keys that probably do not exist.
+//   - [Get] reads a key, and [GetFiltered] one that probably does not exist.
 //
 // # The mark
 //

@@ -25,6 +25,8 @@ import (
 //     moment. Writes to the log seem to succeed, so that Pebble does not panic. The database calls Err after every
 //     sync, so it never reports such a commit as successful.
 //   - After an error of a table, Pebble repeats the flush or compaction. The guard delays that a little.
+//
+// It also verifies and writes the blob files; see blobfile.go.
 type Guard struct {
 	vfs.FS
 	dir     string
@@ -34,6 +36,10 @@ type Guard struct {
 	waiting atomic.Int32  // number of writers that wait for space for the log or the manifest
 	stop    chan struct{} // closed by Release
 	once    sync.Once
+
+	rewrites    rewrites
+	report      func(*DamageError)    // gets the damage of blob files
+	blobFailure atomic.Pointer[error] // the last error that a blobWriter has hidden
 }
 
 const (
@@ -44,7 +50,10 @@ const (
 // NewGuard returns a guard for the database in dir.
 func NewGuard(inner vfs.FS, dir string, log *slog.Logger) *Guard {
 	dir = inner.PathDir(inner.PathJoin(dir, "x")) // in the form that Pebble uses
-	return &Guard{FS: inner, dir: dir, log: log, failed: make(chan struct{}), stop: make(chan struct{})}
+	return &Guard{
+		FS: inner, dir: dir, log: log, failed: make(chan struct{}), stop: make(chan struct{}),
+		report: func(*DamageError) {},
+	}
 }
 
 // Err returns the error after which the guard has failed; nil if it has not.
@@ -108,7 +117,7 @@ func (g *Guard) untilSpace(name string, try func() error) error {
 type fileKind uint8
 
 const (
-	otherFile    fileKind = iota // a table or temporary file: Pebble handles the error
+	otherFile    fileKind = iota // a table, blob file or temporary file: Pebble handles the error
 	logFile                      // Pebble would panic
 	manifestFile                 // Pebble would call Fatalf
 )
@@ -148,7 +157,7 @@ func (g *Guard) make(op, name string, call func() (vfs.File, error)) (vfs.File, 
 	if err != nil {
 		return g.openFailed(kind, err)
 	}
-	if op == "create" && strings.HasSuffix(name, ".sst") {
+	if op == "create" && Immutable(name) {
 		f = newTableFile(f)
 	} else if op != "open" && kind == logFile {
 		f = newGrowingLog(f)
@@ -167,7 +176,24 @@ func (g *Guard) openFailed(kind fileKind, err error) (vfs.File, error) {
 }
 
 func (g *Guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return g.make("create", name, func() (vfs.File, error) { return g.FS.Create(name, c) })
+	if c == rewriteCategory {
+		return g.createForRewrite(name)
+	}
+	f, err := g.make("create", name, func() (vfs.File, error) { return g.FS.Create(name, c) })
+	switch {
+	case err != nil || !Immutable(name) || g.PathDir(name) != g.dir:
+		return f, err
+	case strings.HasSuffix(name, blobSuffix):
+		return &blobWriter{File: f, g: g}, nil
+	}
+	return &tableWriter{File: f, g: g, before: g.blobFailure.Load()}, nil
+}
+
+func (g *Guard) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+	if strings.HasSuffix(name, blobSuffix) {
+		return openBlobFile(g.FS, name, g.report, o...)
+	}
+	return g.FS.Open(name, o...)
 }
 
 func (g *Guard) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) (vfs.File, error) {

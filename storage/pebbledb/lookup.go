@@ -6,6 +6,24 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
+// Reader is a database or a snapshot.
+type Reader interface {
+	Get(key []byte) ([]byte, io.Closer, error)
+}
+
+// Get is r.Get for a database with blob files. If a value cannot be read from its blob file, Pebble v2.1.7 returns an
+// empty value without an error; only the closer has the error.
+func Get(r Reader, key []byte) ([]byte, io.Closer, error) {
+	value, closer, err := r.Get(key)
+	if err != nil || len(value) > 0 {
+		return value, closer, err
+	}
+	if err := closer.Close(); err != nil {
+		return nil, nil, err
+	}
+	return nil, io.NopCloser(nil), nil
+}
+
 // GetFiltered returns what db.Get does, and is meant for keys that probably do not exist. In a large database it is
 // three times as fast for an absent key, and up to a quarter slower for a key that exists.
 //
@@ -23,7 +41,7 @@ func GetFiltered(db *pebble.DB, key []byte) ([]byte, io.Closer, error) {
 		}
 	}
 	if it.Close() != nil { // also the error of the seek or the value
-		return db.Get(key) // Get stops at the newest version, so it may not need the table that failed
+		return Get(db, key) // Get stops at the newest version, so it may not need the table that failed
 	}
 	return nil, nil, pebble.ErrNotFound
 }

@@ -21,6 +21,24 @@ type Table struct {
 type Version struct {
 	MinLog uint64           // logs from this number on have data that is not in tables yet
 	Tables map[uint64]Table // keyed by table number, which for a virtual table differs from its file number
+	// BlobFiles has the sizes of the blob files, by file number.
+	BlobFiles map[uint64]int64
+}
+
+func newVersion() *Version {
+	return &Version{Tables: make(map[uint64]Table), BlobFiles: make(map[uint64]int64)}
+}
+
+// Files returns the sizes of the tables and blob files, by name. A size is -1 if it is unknown.
+func (v *Version) Files() map[string]int64 {
+	files := make(map[string]int64)
+	for _, t := range v.Tables {
+		files[fmt.Sprintf("%06d%s", t.Number, tableSuffix)] = t.Size
+	}
+	for number, size := range v.BlobFiles {
+		files[blobFileName(number)] = size
+	}
+	return files
 }
 
 // The tags of the fields in a version edit of Pebble.
@@ -35,8 +53,8 @@ const (
 	tagNewTable5    = 104 // with range keys
 	tagNewBacking   = 105
 	tagOldBacking   = 106
-	tagNewValues    = 107
-	tagOldValues    = 108
+	tagNewBlobFile  = 107
+	tagOldBlobFile  = 108
 )
 
 // errEdit means that a version edit has a field that the stores of this binary never have.
@@ -60,10 +78,16 @@ func (v *Version) apply(p []byte) error {
 			v.MinLog = r.uint()
 		case tagNextFile, tagLastSequence, tagOldBacking:
 			r.uint()
-		case tagNewBacking, tagOldValues:
+		case tagNewBacking:
 			r.skip(2)
-		case tagNewValues:
-			r.skip(5)
+		case tagNewBlobFile:
+			r.uint() // the ID by which tables refer to the file; a rewrite keeps it, and changes the number
+			number := r.uint()
+			v.BlobFiles[number] = int64(r.uint())
+			r.skip(2) // the size of the values, and the time
+		case tagOldBlobFile:
+			r.uint()
+			delete(v.BlobFiles, r.uint())
 		case tagDeletedTable:
 			// Skip the level.
 			r.uint()

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"log/slog"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -96,6 +98,46 @@ func (f *MarkedFS) CheckManifest() error {
 		return c.damage(name, -1, "the next start restores it from its copy")
 	}
 	return nil
+}
+
+// Files returns the names of the tables and blob files that the current manifest has, in order. The directory may have
+// others, which are being written or are about to be removed.
+func (f *MarkedFS) Files() ([]string, error) {
+	c := checker{fs: f.FS, dir: f.dir}
+	for tries := 1; ; tries++ {
+		names, err := f.List(f.dir)
+		if err != nil {
+			return nil, err
+		}
+		v, err := c.readVersion(markerValue(names, manifestMarker))
+		if err == nil {
+			return slices.Sorted(maps.Keys(v.Files())), nil
+		} else if tries == 3 { // Pebble may have begun a new manifest in the meantime
+			return nil, err
+		}
+	}
+}
+
+// readVersion decodes a manifest that may be growing, or its copy if the manifest is damaged.
+func (c *checker) readVersion(name string) (*Version, error) {
+	m, _, err := readMark(c.fs, c.path(MarkFile))
+	if err != nil {
+		return nil, err
+	}
+	p, err := c.read(name)
+	if number, _, _ := fileNumber(name); m != nil {
+		if known := findMark(m.Manifests, number); known != nil && !known.matches(p) {
+			if p, err = c.read(name + copySuffix); !known.matches(p) {
+				return nil, c.damage(name, -1, "neither it nor its copy verifies")
+			}
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	v := newVersion()
+	s := scan{r: bytes.NewReader(p), record: v.apply}
+	return v, s.run()
 }
 
 // CheckCopy compares a copy of the directory with what was durable before it was made. This is necessary because Pebble

@@ -23,7 +23,7 @@ type Loss struct {
 type Report struct {
 	Repaired []string // files that were repaired, and how
 	Lost     []Loss
-	Damaged  []*DamageError // tables that are missing or truncated
+	Damaged  []*DamageError // tables and blob files that are missing or truncated
 	Version  *Version       // nil if the manifest could not be decoded
 }
 

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/aureole-cloud/aureole/storage/backup"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
@@ -110,13 +109,13 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 	return w.Finish(missing)
 }
 
-// checkFile returns an error if a table of the metadata store is damaged. A backup with a damaged table would be
-// useless.
+// checkFile returns an error if a table or blob file of the metadata store is damaged. A backup with a damaged file
+// would be useless.
 func checkFile(ctx context.Context, path string) error {
-	if !strings.HasSuffix(path, ".sst") {
+	if !pebbledb.Immutable(path) {
 		return nil // opening the copy verifies the metadata store's logs and manifest
 	}
-	return pebbledb.CheckTable(ctx, path)
+	return pebbledb.CheckFile(ctx, nil, path)
 }
 
 // missing returns the names of objects whose data is not in the backup. It opens the snapshot's store, which must have

@@ -66,6 +66,10 @@ func RunFaults(t *testing.T, open Engine) {
 		{name: "table create", ops: []fsOp{fsMake}, file: isTable, err: eio},
 		{name: "table write", ops: []fsOp{fsWrite}, file: isTable, err: eio},
 		{name: "table sync once", ops: []fsOp{fsSync}, file: isTable, err: eio, once: true},
+		{name: "blob file create", ops: []fsOp{fsMake}, file: isBlobFile, err: eio},
+		{name: "blob file write", ops: []fsOp{fsWrite}, file: isBlobFile, err: eio},
+		{name: "blob file sync once", ops: []fsOp{fsSync}, file: isBlobFile, err: eio, once: true},
+		{name: "blob file close once", ops: []fsOp{fsClose}, file: isBlobFile, err: eio, once: true},
 		{name: "everything", ops: []fsOp{fsMake, fsWrite, fsSync, fsClose}, file: isAny, err: eio},
 	} {
 		for _, after := range testutil.Size([]int64{1}, []int64{1, 3}) {

@@ -105,6 +105,7 @@ func (f hookFile) Close() error {
 func isLog(path string) bool      { return strings.HasSuffix(path, ".log") }
 func isManifest(path string) bool { return strings.Contains(path, "MANIFEST") }
 func isTable(path string) bool    { return strings.HasSuffix(path, ".sst") }
+func isBlobFile(path string) bool { return strings.HasSuffix(path, ".blob") }
 func isDir(path string) bool {
 	return !strings.Contains(path[strings.LastIndex(path, "/")+1:], ".") && !isManifest(path)
 }

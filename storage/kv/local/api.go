@@ -44,7 +44,7 @@ type methods interface {
 	// Failures and corruption.
 	Err() error
 	Fail(cause error)
-	Verify(ctx context.Context) (tables, damaged int, err error)
+	Verify(ctx context.Context) (files, damaged int, err error)
 	Damaged() []*pebbledb.DamageError
 	OnDamage(f func(error) error)
 }

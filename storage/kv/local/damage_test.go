@@ -28,8 +28,8 @@ const damageDir = "data/kv"
 
 var damagePlaces = flag.Int("damage.places", 3, "places at which each file is damaged in each way")
 
-// damagedStore creates a store with a log and with tables on several levels. It returns the files that remain after a
-// kill.
+// damagedStore creates a store with a log, with blob files and with tables on several levels. It returns the files that
+// remain after a kill.
 func damagedStore(t *testing.T, closed bool) (disk *vfs.MemFS, rows map[string]string) {
 	t.Helper()
 	disk = vfs.NewCrashableMem()
@@ -77,6 +77,9 @@ func TestDamageNeverLosesRowsSilently(t *testing.T) {
 		disk, rows := damagedStore(t, closed)
 		names := testutil.MustGet(disk.List(damageDir))(t)
 		slices.Sort(names)
+		if blobs, _ := blobFiles(t, disk); len(blobs) == 0 {
+			t.Fatalf("the store has the files %v, want blob files too", names)
+		}
 		served, refused := 0, 0
 		check := func(what, name string, change func(fsys *vfs.MemFS, path string)) {
 			clone := disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
@@ -96,7 +99,7 @@ func TestDamageNeverLosesRowsSilently(t *testing.T) {
 			if !errors.As(err, &d) {
 				t.Errorf("%s of %s: the error names no file: %v", what, name, err)
 			}
-			if !strings.HasSuffix(name, ".sst") || errors.Is(err, fs.ErrNotExist) {
+			if !pebbledb.Immutable(name) || errors.Is(err, fs.ErrNotExist) {
 				if !strings.Contains(err.Error(), name) {
 					t.Errorf("%s of %s: the error names another file: %v", what, name, err)
 				}

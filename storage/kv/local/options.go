@@ -49,13 +49,23 @@ func pebbleOptions(
 		l.IndexBlockSize = 64 << 10
 		l.FilterPolicy = bloom.FilterPolicy(10) // most reads during a PUT are for keys that do not exist
 	}
-	o.EventListener = eventListener(cfg.Logger, changed, damage)
+	// A flush writes one blob file for each table, and the default of 2 MiB would give too many to keep them open.
+	o.TargetFileSizes = [...]int64{8 << 20, 8 << 20, 8 << 20, 16 << 20, 32 << 20, 64 << 20, 128 << 20}
+	report := func(d *pebbledb.DamageError) {
+		if damage.add(d) {
+			cfg.Logger.Error(
+				"store file is damaged: the records in its damaged part cannot be read; see \"aureole repair\"",
+				"file", d.Path, "err", d.Reason)
+		}
+	}
+	o.EventListener = eventListener(cfg.Logger, changed, report)
+	g.SeparateValues(o, report)
 	return o, cache
 }
 
 // eventListener logs the events of Pebble at level debug, and problems at higher levels. It calls changed after events
 // that may change the write backpressure.
-func eventListener(log *slog.Logger, changed func(), damage *damageLog) *pebble.EventListener {
+func eventListener(log *slog.Logger, changed func(), report func(*pebbledb.DamageError)) *pebble.EventListener {
 	debug := func(what string, args ...any) {
 		if log.Enabled(context.Background(), slog.LevelDebug) {
 			log.Debug("pebble: "+what, args...)
@@ -70,12 +80,7 @@ func eventListener(log *slog.Logger, changed func(), damage *damageLog) *pebble.
 		WriteStallBegin: func(i pebble.WriteStallBeginInfo) { log.Error("pebble stalls writes", "reason", i.Reason) },
 		BackgroundError: func(err error) { log.Error("store background error", "err", err) },
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
-			reason := firstLine(i.Details)
-			if damage.add(&pebbledb.DamageError{Path: i.Path, Offset: -1, Reason: reason}) {
-				log.Error(
-					"store file is damaged: the records in its damaged part cannot be read; see \"aureole repair\"",
-					"file", i.Path, "err", reason)
-			}
+			report(&pebbledb.DamageError{Path: i.Path, Offset: -1, Reason: firstLine(i.Details)})
 		},
 	}
 	l.EnsureDefaults(nil)

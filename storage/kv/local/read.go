@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // Get returns the value of a key. If the value is not durable yet, it waits until it is.
@@ -46,7 +47,7 @@ func (st *pebbleStore) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Valu
 // get returns the value of a user's key from Pebble or a snapshot.
 func get(r fsm.Reader, s kv.Shard, key []byte) (kv.Value, error) {
 	buf := make([]byte, 0, fsm.PrefixLen+len(key))
-	stored, closer, err := r.Get(fsm.AppendKey(buf, s, key))
+	stored, closer, err := pebbledb.Get(r, fsm.AppendKey(buf, s, key))
 	if err == pebble.ErrNotFound {
 		// a comparison is enough, because Pebble never wraps this error, and this path must be fast
 		return kv.Value{}, kv.ErrNotFound

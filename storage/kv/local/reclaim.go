@@ -14,6 +14,7 @@ import (
 // deleted would stay in use until the store has been written for a long time. Each shard therefore estimates how many
 // bytes it has deleted, and is compacted when they are a quarter of its size. That rewrites at most three bytes for
 // each byte that it frees. The estimate is not stored: after a restart only Compact frees what was deleted before.
+// Large values are in blob files, which Pebble rewrites by itself once a compaction has dropped their keys.
 
 const (
 	sampledDeletes  = 32 // one deletion in so many reads the size of its row
@@ -58,6 +59,7 @@ func (st *pebbleStore) reclaim() {
 			return
 		case <-t.C:
 		}
+		st.guard.ResumeRewrites(st.db)
 		for _, sh := range st.shards {
 			if deleted := sh.deleted.Load(); deleted < st.cfg.MemTableBytes || deleted < st.Size(sh.id, nil, nil)/4 {
 				continue
@@ -69,21 +71,30 @@ func (st *pebbleStore) reclaim() {
 	}
 }
 
-// Compact rewrites the tables of all shards without the rows that were deleted or replaced, and returns the number of
-// bytes by which the tables have shrunk. Rows that an open view shows are kept. A shard is left as it is if the
+// Compact rewrites the tables and blob files without the rows that were deleted or replaced, and returns the number of
+// bytes by which those files have shrunk. Rows that an open view shows are kept. A shard is left as it is if the
 // device has no space for a second copy of it.
 func (st *pebbleStore) Compact(ctx context.Context) (freed uint64, err error) {
 	if !st.gate.enter() {
 		return 0, kv.ErrClosed
 	}
 	defer st.leave()
-	before := st.db.Metrics().Total().TablesSize
+	before := st.fileBytes()
 	for _, sh := range st.shards {
 		if err := st.compact(ctx, sh); err != nil {
 			return 0, fmt.Errorf("local: compact shard %d: %w", sh.id, err)
 		}
 	}
-	return uint64(max(0, before-st.db.Metrics().Total().TablesSize)), nil
+	if err := st.guard.CollectGarbage(ctx, st.db); err != nil {
+		return 0, fmt.Errorf("local: compact blob files: %w", err)
+	}
+	return uint64(max(0, before-st.fileBytes())), nil
+}
+
+// fileBytes returns the size of all tables and blob files.
+func (st *pebbleStore) fileBytes() int64 {
+	m := st.db.Metrics()
+	return m.Total().TablesSize + int64(m.BlobFiles.LiveSize)
 }
 
 func (st *pebbleStore) compact(ctx context.Context, sh *shard) error {

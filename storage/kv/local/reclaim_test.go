@@ -15,10 +15,10 @@ import (
 )
 
 // mostlyDeleted returns a store that has deleted nine of ten rows, and the size that its shard had before.
-func mostlyDeleted(t *testing.T) (st *local.Store, before uint64) {
+func mostlyDeleted(t *testing.T, disk vfs.FS) (st *local.Store, before uint64) {
 	const rows = 2000
-	c := local.Default("kv")
-	c.FS, c.Shards, c.CacheBytes, c.MemTableBytes = vfs.NewMem(), 1, 4<<20, 1<<20
+	c := local.Default(damageDir)
+	c.FS, c.Shards, c.CacheBytes, c.MemTableBytes = disk, 1, 4<<20, 1<<20
 	st = open(t, c)
 	random, value := rand.NewChaCha8([32]byte{}), make([]byte, 4000)
 	for i := range rows {
@@ -39,8 +39,12 @@ func mostlyDeleted(t *testing.T) (st *local.Store, before uint64) {
 
 func TestSpaceOfDeletedRowsIsFreedByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		st, before := mostlyDeleted(t)
+		disk := vfs.NewMem()
+		st, before := mostlyDeleted(t, disk)
 		time.Sleep(25 * time.Second)
+		if _, size := blobFiles(t, disk); size == 0 || uint64(size) > before/5 {
+			t.Errorf("25 s after nine of ten rows were deleted the blob files have %d of %d bytes", size, before)
+		}
 		if size := st.Size(0, nil, nil); size > before/5 {
 			t.Errorf("25 s after nine of ten rows were deleted the shard has %d of %d bytes, want a tenth", size,
 				before)
@@ -50,7 +54,7 @@ func TestSpaceOfDeletedRowsIsFreedByItself(t *testing.T) {
 
 func TestCompactFreesTheSpaceOfDeletedRows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		st, before := mostlyDeleted(t)
+		st, before := mostlyDeleted(t, vfs.NewMem())
 		if freed, err := st.Compact(t.Context()); err != nil || freed < before*4/5 {
 			t.Errorf("Compact freed %d of %d bytes (%v), want nine tenths", freed, before, err)
 		}

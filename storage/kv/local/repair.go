@@ -2,6 +2,7 @@ package local
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"math/big"
@@ -35,8 +36,8 @@ type LostRange struct {
 type RepairReport struct {
 	Repaired []string                // files that were repaired without loss
 	Logs     []pebbledb.Loss         // commits that the logs have lost
-	Damaged  []*pebbledb.DamageError // damaged tables
-	Lost     []LostRange             // ranges of keys that these tables have lost
+	Damaged  []*pebbledb.DamageError // damaged tables and blob files
+	Lost     []LostRange             // ranges of keys that these files have lost
 	Rows     int                     // number of rows that can be read
 	Kept     string                  // directory of the damaged store, if it was replaced
 }
@@ -100,7 +101,7 @@ func (st *pebbleStore) repair(o RepairOptions) (*RepairReport, error) {
 	if len(r.Logs) > 0 && !o.Accept {
 		return r, nil // Pebble would stop reading at the damage
 	}
-	st.guard = pebbledb.NewGuard(cfg.FS, cfg.Dir, st.log)
+	st.guard = pebbledb.NewGuard(pebbledb.WithMissing(cfg.FS, repaired.Damaged), cfg.Dir, st.log)
 	opts, cache := pebbleOptions(cfg, st.guard, st.pressure.notify, &st.damage)
 	defer cache.Unref()
 	opts.Lock, opts.ReadOnly, opts.DisableConsistencyCheck, opts.ErrorIfNotExists = st.lock, true, true, true
@@ -110,16 +111,36 @@ func (st *pebbleStore) repair(o RepairOptions) (*RepairReport, error) {
 	if st.db, err = pebble.Open(cfg.Dir, opts); err != nil {
 		return r, err
 	}
-	// First only read. Copy the store if a loss is accepted, or if only derived tables are damaged.
+	// First only read. Copy the store if a loss is accepted, or if no row is lost: the damage may be in derived tables,
+	// or in values that were deleted.
 	whole, err := st.readable(r, o.Row)
 	if err != nil {
 		return r, err
 	}
+	if err := st.verifyAll(repaired.Version); err != nil {
+		return r, err
+	}
 	r.Damaged = st.Damaged()
-	if whole || r.Lossy() && !o.Accept {
+	if whole && len(r.Damaged) == 0 || r.Lossy() && !o.Accept {
 		return r, nil
 	}
 	return r, st.replace(r)
+}
+
+// verifyAll finds the damage that no read of a row meets, and that the next scrub would report again. v may be nil.
+func (st *pebbleStore) verifyAll(v *pebbledb.Version) error {
+	if v == nil {
+		return nil
+	}
+	for name := range v.Files() {
+		d, err := st.verifyFile(context.Background(), name)
+		if err != nil {
+			return err
+		} else if d != nil {
+			st.damage.add(d)
+		}
+	}
+	return nil
 }
 
 // readable reads all rows and records the ranges that cannot be read.
@@ -288,10 +309,21 @@ func eachReadable(db *pebble.DB, f func(key, value []byte) error) (lost []physic
 			// The lost range starts just after the last readable key.
 			lost = append(lost, physicalRange{lower: append(slices.Clone(last), 0)})
 		}
+		if v, ok := errors.AsType[*valueError](cause); ok {
+			// Only this row is lost, because its key is in an intact table.
+			from = append(v.key, 0)
+			continue
+		}
 		if from, err = nextReadable(db, max(string(from), string(last)), cause); err != nil {
 			return lost, err
 		}
 	}
+}
+
+// valueError means that the value of a key is in a damaged blob file.
+type valueError struct {
+	error
+	key []byte
 }
 
 // walk calls f for the rows beginning at from, until one cannot be read. cause is the error of that row.
@@ -303,7 +335,9 @@ func walk(db *pebble.DB, from []byte, f func(key, value []byte) error) (cause, e
 	defer func() { _ = it.Close() }() // its error is already in cause
 	for ok := it.First(); ok; ok = it.Next() {
 		v, cause := it.ValueAndErr()
-		if cause != nil {
+		if errors.Is(cause, ErrDamaged) {
+			return &valueError{cause, slices.Clone(it.Key())}, nil
+		} else if cause != nil {
 			return cause, nil
 		}
 		if err := f(it.Key(), v); err != nil {
@@ -316,11 +350,14 @@ func walk(db *pebble.DB, from []byte, f func(key, value []byte) error) (cause, e
 // errEnough stops a walk after the first row.
 var errEnough = errors.New("enough")
 
-// probe returns the error of the first row at or after from; nil if it can be read or there is none.
+// probe returns the error of the first key at or after from; nil if it can be read or there is none.
 func probe(db *pebble.DB, from []byte) error {
 	cause, err := walk(db, from, func([]byte, []byte) error { return errEnough })
 	if err != nil && !errors.Is(err, errEnough) {
 		return err
+	}
+	if _, ok := errors.AsType[*valueError](cause); ok {
+		return nil // the key can be read
 	}
 	return cause
 }

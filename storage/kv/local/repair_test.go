@@ -18,18 +18,27 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
-// TestRepair damages logs and tables. A flipped bit in a log must be repaired without loss. All other damage must be
-// reported before anything is changed. After the loss was accepted, rows of a damaged table may only be missing if the
-// report lists them.
+// TestRepair damages logs, tables and blob files. A flipped bit in a log must be repaired without loss. All other
+// damage must be reported before anything is changed. After the loss was accepted, rows of a damaged table or blob file
+// may only be missing if the report lists them.
 func TestRepair(t *testing.T) {
 	disk, rows := damagedStore(t, false)
 	t.Logf("%d rows", len(rows))
 	files := readDir(t, disk)
 	current := currentLog(files)
+	blobs, _ := blobFiles(t, disk)
 	for name, p := range files {
-		log, table := name == current, strings.HasSuffix(name, ".sst")
+		// The newest blob file has no values that were overwritten, whose damage loses nothing.
+		log, table := name == current, strings.HasSuffix(name, ".sst") || name == blobs[len(blobs)-1]
 		if !log && !table {
 			continue
+		}
+		if table {
+			t.Run("loss "+name, func(t *testing.T) {
+				clone := disk.CrashClone(vfs.CrashCloneCfg{})
+				testutil.Must(t, clone.Remove(clone.PathJoin(damageDir, name)))
+				checkLossy(t, clone, rows, table)
+			})
 		}
 		for what, damage := range damages {
 			t.Run(what+" "+name, func(t *testing.T) {

@@ -203,10 +203,7 @@ func (st *pebbleStore) writeTable(
 	if err != nil {
 		return nil, err
 	}
-	opts, cache := pebbleOptions(&st.cfg, st.guard, func() {}, &st.damage)
-	defer cache.Unref()
-	opts.EnsureDefaults()
-	w := sstable.NewWriter(objstorageprovider.NewFileWritable(f), opts.MakeWriterOptions(0, st.db.TableFormat()))
+	w := sstable.NewWriter(objstorageprovider.NewFileWritable(f), st.tableOptions)
 	defer func() { err = errors.Join(err, w.Close()) }()
 	for size := uint64(0); ; {
 		key, value, err := next()

@@ -187,7 +187,7 @@ func (r *cachedReader) fromPebble(key []byte) (stored []byte, closer io.Closer, 
 	if expectAbsent {
 		stored, closer, err = pebbledb.GetFiltered(r.db, key)
 	} else {
-		stored, closer, err = r.db.Get(key)
+		stored, closer, err = pebbledb.Get(r.db, key)
 	}
 	absent := err == pebble.ErrNotFound
 	if absent {

@@ -36,6 +36,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
@@ -67,7 +68,8 @@ type pebbleStore struct {
 	shards []*shard
 	rows   *rowCache
 
-	compactions *pebbledb.Scheduler
+	compactions  *pebbledb.Scheduler
+	tableOptions sstable.WriterOptions // for the tables of an Import
 
 	gate     gate          // counts running operations and open views
 	closed   chan struct{} // closed when Close begins
@@ -149,6 +151,8 @@ func (st *pebbleStore) open() error {
 		return err
 	}
 	st.compactions.Start()
+	opts.EnsureDefaults()
+	st.tableOptions = opts.MakeWriterOptions(0, st.db.TableFormat())
 	if err := st.mark.Opened(); err != nil {
 		return err
 	}

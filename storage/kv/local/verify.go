@@ -4,70 +4,64 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 
 	"github.com/cockroachdb/errors/oserror"
-	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/sstable"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
-// Verify reads all tables of the store and compares the checksums of their blocks. It returns the number of tables and
-// of damaged ones. [Store.Damaged] returns the latter.
-func (st *pebbleStore) Verify(ctx context.Context) (tables, damaged int, err error) {
+// Verify reads all tables and blob files of the store and compares the checksums of their blocks. It returns the number
+// of files and of damaged ones. [Store.Damaged] returns the latter.
+func (st *pebbleStore) Verify(ctx context.Context) (files, damaged int, err error) {
 	if !st.gate.enter() {
 		return 0, 0, kv.ErrClosed
 	}
 	defer st.leave()
-	levels, err := st.db.SSTables()
+	names, err := st.mark.Files()
 	if err != nil {
 		return 0, 0, fmt.Errorf("local: verify: %w", err)
 	}
-	opts, cache := pebbleOptions(&st.cfg, st.guard, func() {}, &st.damage)
-	defer cache.Unref()
-	opts.EnsureDefaults()
-	for _, level := range levels {
-		for _, t := range level {
-			if err := ctx.Err(); err != nil {
-				return tables, damaged, err
-			}
-			name := st.cfg.FS.PathJoin(st.cfg.Dir, fmt.Sprintf("%06d.sst", uint64(t.BackingSSTNum)))
-			err := verifyTable(ctx, st.cfg.FS, name, opts)
-			if oserror.IsNotExist(err) {
-				continue // removed by a compaction in the meantime
-			}
-			if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || err != nil && ctx.Err() != nil {
-				// this error does not mean that the table is corrupt
-				return tables, damaged, fmt.Errorf("local: verify: %w", err)
-			}
-			tables++
-			if err != nil {
-				damaged++
-				if st.damage.add(&pebbledb.DamageError{Path: name, Offset: -1, Reason: firstLine(err)}) {
-					st.log.Error("store file is damaged", "file", name, "err", firstLine(err))
-				}
-			}
+	for _, name := range names {
+		d, err := st.verifyFile(ctx, name)
+		if err != nil {
+			return files, damaged, fmt.Errorf("local: verify: %w", err)
+		}
+		files++
+		if d == nil || st.compactedAway(name) {
+			continue
+		}
+		damaged++
+		if st.damage.add(d) {
+			st.log.Error("store file is damaged", "file", d.Path, "err", d.Reason)
 		}
 	}
-	return tables, damaged, nil
+	return files, damaged, nil
 }
 
-// verifyTable verifies all blocks of a table.
-func verifyTable(ctx context.Context, fsys vfs.FS, name string, opts *pebble.Options) error {
-	f, err := fsys.Open(name)
-	if err != nil {
-		return err
+// verifyFile returns the damage of a table or blob file; nil if it has none. The error is one that says nothing about
+// the file.
+func (st *pebbleStore) verifyFile(ctx context.Context, name string) (*pebbledb.DamageError, error) {
+	path := st.cfg.FS.PathJoin(st.cfg.Dir, name)
+	err := pebbledb.CheckFile(ctx, st.cfg.FS, path)
+	switch {
+	case err == nil || ctx.Err() != nil:
+		return nil, ctx.Err()
+	case errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE):
+		return nil, err
+	case oserror.IsNotExist(err):
+		return &pebbledb.DamageError{Path: path, Offset: -1, Reason: "it is missing"}, nil
 	}
-	readable, err := sstable.NewSimpleReadable(f)
-	if err != nil {
-		return errors.Join(err, f.Close())
+	if d, ok := errors.AsType[*pebbledb.DamageError](err); ok {
+		return d, nil
 	}
-	r, err := sstable.NewReader(ctx, readable, opts.MakeReaderOptions())
-	if err != nil {
-		return errors.Join(err, readable.Close())
-	}
-	return errors.Join(r.ValidateBlockChecksums(), r.Close())
+	return &pebbledb.DamageError{Path: path, Offset: -1, Reason: firstLine(err)}, nil
+}
+
+// compactedAway reports whether a file is no longer a part of the store.
+func (st *pebbleStore) compactedAway(name string) bool {
+	names, err := st.mark.Files()
+	return err == nil && !slices.Contains(names, name)
 }
