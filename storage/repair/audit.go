@@ -89,15 +89,16 @@ func (r *Repairer) audit(ctx context.Context, all bool) (sum AuditResult, _ erro
 // alternate forever, and no round could show that nothing is lost.
 func (r *Repairer) auditInterval() time.Duration {
 	var begins atomic.Bool
+	interval := r.stretched(r.cfg.AuditInterval)
 	_ = r.onEachDevice(func(dev blobpool.Local) error { // returns no errors
 		p := dev.Progress(blob.Scrub)
-		begins.CompareAndSwap(false, !p.Walk.Begun() && r.due(p, r.cfg.AuditInterval))
+		begins.CompareAndSwap(false, !p.Walk.Begun() && r.due(p, interval))
 		return nil
 	})
 	if begins.Load() {
-		return r.cfg.AuditInterval / 2
+		return interval / 2
 	}
-	return r.cfg.AuditInterval
+	return interval
 }
 
 // auditDevice continues scrubbing a device, and reports whether it has finished.

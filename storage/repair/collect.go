@@ -167,8 +167,9 @@ func (r *Repairer) CollectOrphansOnce(ctx context.Context, now time.Time) (Orpha
 func (r *Repairer) collectOrphansIfDue(ctx context.Context) error {
 	return r.passes.orphan.background(ctx, func(ctx context.Context) error {
 		var due atomic.Bool
+		interval := r.stretched(r.cfg.OrphanInterval)
 		err := r.onEachDevice(func(dev blobpool.Local) error {
-			due.CompareAndSwap(false, r.due(dev.Progress(blob.OrphanSearch), r.cfg.OrphanInterval))
+			due.CompareAndSwap(false, r.due(dev.Progress(blob.OrphanSearch), interval))
 			return nil
 		})
 		if due.Load() {

@@ -21,6 +21,10 @@ type Config struct {
 	AuditInterval time.Duration
 	AuditRate     int64 // scrub rate limit per device; also limits the orphan search, where each blob counts as 64 KiB
 
+	// ScrubBytesPerDay stretches AuditInterval on a node with a large device, to a day for so many bytes on its fullest
+	// device, and to at most maxStretchedInterval. OrphanInterval grows in proportion. 0 stretches nothing.
+	ScrubBytesPerDay int64
+
 	CollectInterval time.Duration
 	CollectBatch    int // collector entries per request to the Source
 
@@ -52,7 +56,8 @@ func DefaultConfig() Config {
 	return Config{
 		ReplicateInterval: time.Hour, BusyShare: 10, ReplicateParallel: 8,
 		AuditInterval: 24 * time.Hour, AuditRate: 50 << 20,
-		CollectInterval: 5 * time.Second, CollectBatch: 512,
+		ScrubBytesPerDay: 500e9, // 180 TB a year; large hard disks are rated for 550
+		CollectInterval:  5 * time.Second, CollectBatch: 512,
 		OrphanInterval: 12 * time.Hour, OrphanGrace: 24 * time.Hour,
 		CompactInterval: time.Minute, CompactRate: 50 << 20, CompactDead: 0.4,
 		FailAfter: 10 * time.Minute,
@@ -71,7 +76,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("repair: config: %s %v is negative", name, d)
 		}
 	}
-	if c.AuditRate < 0 || c.CompactRate < 0 || c.ReplicateRate < 0 {
+	if c.AuditRate < 0 || c.ScrubBytesPerDay < 0 || c.CompactRate < 0 || c.ReplicateRate < 0 {
 		return errors.New("repair: config: negative rate")
 	}
 	if c.ReplicateParallel < 1 || c.CollectBatch < 1 {

@@ -23,6 +23,8 @@ const (
 	walkBurst, walkBytes = 50 * time.Millisecond, 8 << 20
 	// dueInterval is how often the workers look for walks that are due or were interrupted.
 	dueInterval = 10 * time.Second
+	// maxStretchedInterval bounds how long damage can stay unnoticed on a large device.
+	maxStretchedInterval = 30 * 24 * time.Hour
 )
 
 // walkLock allows one run of a task at a time. A run requested by the operator interrupts the background worker's run,
@@ -66,6 +68,24 @@ func (l *walkLock) background(ctx context.Context, run func(context.Context) err
 		return err
 	}
 	return nil
+}
+
+// stretched returns the interval of a walk for the size of this node's devices; see Config.ScrubBytesPerDay.
+func (r *Repairer) stretched(interval time.Duration) time.Duration {
+	if r.cfg.ScrubBytesPerDay == 0 || r.cfg.AuditInterval == 0 {
+		return interval
+	}
+	var mu sync.Mutex
+	var fullest int64
+	_ = r.onEachDevice(func(dev blobpool.Local) error { // returns no errors
+		live := dev.Usage().Live
+		mu.Lock()
+		defer mu.Unlock()
+		fullest = max(fullest, live)
+		return nil
+	})
+	scrub := min(float64(fullest)/float64(r.cfg.ScrubBytesPerDay)*float64(24*time.Hour), float64(maxStretchedInterval))
+	return max(interval, time.Duration(scrub*float64(interval)/float64(r.cfg.AuditInterval)))
 }
 
 // due reports whether a worker has to walk over a device. No new walk begins while the server has just started.

@@ -90,3 +90,35 @@ func TestScrubEndsALossAlthoughDevicesAreDueAtDifferentTimes(t *testing.T) {
 		t.Errorf("%d blobs count as lost after a scrub without damage", lost)
 	}
 }
+
+func TestLargeDevicesAreScrubbedLessOften(t *testing.T) {
+	const day = 24 * time.Hour
+	mc := newMachine(t, 1, 1)
+	mc.mustPut(body(1, 400_000))
+	for _, c := range []struct {
+		bytesPerDay int64
+		age         time.Duration // of the last scrub; that of the last orphan scan is half as much
+		due         bool
+	}{
+		{0, day + time.Hour, true}, {1 << 30, day - time.Hour, false}, {1 << 30, day + time.Hour, true},
+		{40_000, 9 * day, false}, {40_000, 11 * day, true}, {1, 29 * day, false}, {1, 31 * day, true},
+	} {
+		mc.rcfg.AuditInterval, mc.rcfg.OrphanInterval, mc.rcfg.ScrubBytesPerDay = day, day/2, c.bytesPerDay
+		mc.stop()
+		mc.start()
+		mc.rep.SetStarted(time.Now().Add(-time.Hour))
+		dev, release, _ := mc.m.Pool().Acquire(mc.m.Pool().Local()[0])
+		local, now := dev.(blobpool.Local), time.Now()
+		testutil.Must(t, local.SaveProgress(blob.Scrub, blob.Progress{Completed: now.Add(-c.age)}))
+		testutil.Must(t, local.SaveProgress(blob.OrphanSearch, blob.Progress{Completed: now.Add(-c.age / 2)}))
+		testutil.Must(t, mc.rep.AuditDue(mc.ctx))
+		testutil.Must(t, mc.rep.CollectOrphansIfDue(mc.ctx))
+		for _, task := range []blob.Task{blob.Scrub, blob.OrphanSearch} {
+			if ran := now.Sub(local.Progress(task).Completed) < time.Hour; ran != c.due {
+				t.Errorf("400 KB, %d bytes a day, last scrub %v ago: task %v has run: %v, want %v", c.bytesPerDay,
+					c.age, task, ran, c.due)
+			}
+		}
+		release()
+	}
+}
