@@ -37,6 +37,8 @@ type group struct {
 	appended signal        // fires when entries from a leader were appended
 	applying stopwatch
 
+	prefetching atomic.Int32 // number of running prefetches
+
 	leading          atomic.Pointer[leadership] // the last term in which this node was elected
 	committed        atomic.Pointer[readPoint]  // the latest commit that a leader has reported
 	reading          reading
@@ -69,6 +71,7 @@ func openGroup(st *Store, s kv.Shard) (*group, error) {
 	if g.log, err = openLog(st, s); err != nil {
 		return nil, err
 	}
+	g.log.arriving = g.prefetch
 	position := st.cfg.State.Position(s)
 	if from := g.log.snapshot.Load().Index; position < from {
 		return nil, fmt.Errorf("%w: it ends at entry %d, and the log begins at %d", ErrMismatch, position, from)
@@ -89,6 +92,7 @@ func openGroup(st *Store, s kv.Shard) (*group, error) {
 	c.LeaderLeaseTimeout = st.cfg.Election - 1 // see checkLeader
 	// A snapshot costs a sync. At each start the library reads the entries after the snapshot twice.
 	c.SnapshotThreshold, c.SnapshotInterval = min(st.cfg.Kept, 256), 4*st.cfg.Election
+	c.MaxAppendEntries = entriesPerSync
 	c.TrailingLogs = math.MaxUint64 // see trimLogs
 	c.NoSnapshotRestoreOnStart, c.ShutdownOnRemove = true, false
 	if g.raft, err = raft.NewRaft(c, machine{g}, g.log, g.log, g.log, transport{g}); err != nil {

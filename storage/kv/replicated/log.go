@@ -24,8 +24,13 @@ const (
 
 	pieceLen = 4 << 20
 
-	// Cache limits: the most recent entries are kept in memory, unless they are large.
-	cachedEntries = 64
+	// entriesPerSync limits the entries that share a sync of the log, and a round trip to a follower. The library holds
+	// so many in memory for each follower that catches up, whatever their size.
+	entriesPerSync = 512
+
+	// Cache limits: the entries of the last two syncs are kept in memory, and at least minCached, unless they are large.
+	cachedEntries = 2 * entriesPerSync
+	minCached     = 64
 	cachedLen     = 24 << 10
 )
 
@@ -67,6 +72,10 @@ type logStore struct {
 	cache    [cachedEntries]atomic.Pointer[raft.Log]
 	voteTerm []byte // held back until the candidate is set, so that both are written together
 	writing  stopwatch
+
+	arriving  func([]*raft.Log) // is told of entries before they are stored; may be nil
+	lastCount int               // number of entries that StoreLogs got last
+	oldest    uint64            // no earlier entry is cached
 }
 
 func openLog(st *Store, s kv.Shard) (*logStore, error) {
@@ -159,6 +168,9 @@ func (l *logStore) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{
 func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	l.writing.start()
 	defer l.writing.stop()
+	if l.arriving != nil {
+		l.arriving(entries)
+	}
 	b, buf := new(kv.Batch), l.st.encoding()
 	for _, e := range entries {
 		if len(*buf) > messageLen {
@@ -186,6 +198,21 @@ func (l *logStore) StoreLogs(entries []*raft.Log) error {
 		return err
 	}
 	l.st.encodings.Put(buf)
+	l.remember(entries)
+	return nil
+}
+
+// remember caches entries that were just stored, and drops older ones.
+func (l *logStore) remember(entries []*raft.Log) {
+	if len(entries) == 0 {
+		return
+	}
+	next := entries[len(entries)-1].Index + 1
+	from := next - min(next, uint64(max(minCached, len(entries)+l.lastCount)))
+	for i := l.oldest; i < min(from, l.oldest+cachedEntries); i++ {
+		l.cache[i%cachedEntries].Store(nil)
+	}
+	l.oldest, l.lastCount = from, len(entries)
 	for _, e := range entries {
 		var kept *raft.Log
 		if len(e.Data) <= cachedLen {
@@ -193,7 +220,6 @@ func (l *logStore) StoreLogs(entries []*raft.Log) error {
 		}
 		l.cache[e.Index%cachedEntries].Store(kept)
 	}
-	return nil
 }
 
 // DeleteRange removes entries that conflict with the leader's. The beginning of the log is removed by trim.

@@ -127,6 +127,7 @@ type cluster struct {
 	lag    atomic.Int64 // extra delay of most messages, in nanoseconds
 
 	slowImports atomic.Bool              // each table of a snapshot takes 2 s to write
+	slowSyncs   atomic.Bool              // each sync of a log store takes slowSync
 	configure   func(*replicated.Config) // changes the settings of nodes that start; may be nil
 
 	mu      sync.Mutex
@@ -206,6 +207,9 @@ func (c *cluster) startWith(refill func(replicated.Config) error, ids ...string)
 			}
 			if op.Kind == errorfs.OpCreate && c.slowImports.Load() && strings.Contains(op.Path, "/import-") {
 				time.Sleep(2 * time.Second)
+			}
+			if op.Kind == errorfs.OpFileSyncData && c.slowSyncs.Load() && strings.Contains(op.Path, "/log/") {
+				time.Sleep(slowSync)
 			}
 			return nil
 		}))
