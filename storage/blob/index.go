@@ -20,7 +20,7 @@ import (
 // Lock order: index.mu before growing.mu.
 type index struct {
 	db    *pebble.DB
-	cache *pebble.Cache
+	cache *pebbledb.Cache
 	mark  *pebbledb.MarkedFS
 	mu    sync.Mutex // serializes changes of entries and segment records
 
@@ -108,7 +108,7 @@ func (x *index) get(n name) (place, error) {
 
 // getNew is get for a blob that probably does not exist.
 func (x *index) getNew(n name) (place, error) {
-	return x.read(pebbledb.GetFiltered, n)
+	return x.read(x.cache.GetFiltered, n)
 }
 
 func (x *index) read(get func(*pebble.DB, []byte) ([]byte, io.Closer, error), n name) (place, error) {

@@ -52,7 +52,17 @@ func openIndex(o Options, dir string, fatal func(string, error) error) (*index, 
 }
 
 func openEngine(o Options, dir string, readOnly bool, fatal func(string, error) error) (x *index, err error) {
-	cache := pebble.NewCache(o.IndexCache)
+	po := &pebble.Options{
+		ReadOnly:                    readOnly,
+		FormatMajorVersion:          pebble.FormatWALSyncChunks,
+		MemTableSize:                4 << 20,
+		MemTableStopWritesThreshold: 4,
+		L0CompactionThreshold:       4,
+		MaxOpenFiles:                2 * o.OpenFiles,
+		WALBytesPerSync:             512 << 10,
+		BytesPerSync:                512 << 10,
+	}
+	cache := pebbledb.NewCache(po, o.IndexCache, o.MaxIndexCache)
 	x = &index{fatal: fatal, cache: cache}
 	defer func() {
 		if r := recover(); r != nil {
@@ -78,24 +88,10 @@ func openEngine(o Options, dir string, readOnly bool, fatal func(string, error) 
 			_ = mark.Close()
 		}
 	}()
-	po := &pebble.Options{
-		FS:                          indexFS{x.mark},
-		ReadOnly:                    readOnly,
-		Cache:                       cache,
-		FormatMajorVersion:          pebble.FormatWALSyncChunks,
-		MemTableSize:                4 << 20,
-		MemTableStopWritesThreshold: 4,
-		L0CompactionThreshold:       4,
-		MaxOpenFiles:                2 * o.OpenFiles,
-		WALBytesPerSync:             512 << 10,
-		BytesPerSync:                512 << 10,
-		Logger:                      engineLog{o.Logger, x},
-		EventListener: &pebble.EventListener{
-			DataCorruption: func(i pebble.DataCorruptionInfo) { _ = fatal("index is damaged", i.Details) },
-			BackgroundError: func(err error) {
-				o.Logger.Warn("index: background work failed", "err", err)
-			},
-		},
+	po.FS, po.Logger = indexFS{x.mark}, engineLog{o.Logger, x}
+	po.EventListener = &pebble.EventListener{
+		DataCorruption:  func(i pebble.DataCorruptionInfo) { _ = fatal("index is damaged", i.Details) },
+		BackgroundError: func(err error) { o.Logger.Warn("index: background work failed", "err", err) },
 	}
 	for i := range po.Levels {
 		po.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
@@ -107,7 +103,7 @@ func openEngine(o Options, dir string, readOnly bool, fatal func(string, error) 
 			return nil, errors.Join(fmt.Errorf("blob: open index: %w", err), x.db.Close())
 		}
 		if !readOnly {
-			compactions.Start()
+			compactions.Start(x.db, cache)
 		}
 		return x, nil
 	}

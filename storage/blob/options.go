@@ -23,6 +23,8 @@ type Options struct {
 	Reserve     int64 // bytes of the file system to keep free; 0 is DefaultReserve, negative is none
 	OpenFiles   int   // maximum number of segment files open for reading, unless more are in use; 0 is DefaultOpenFiles
 	IndexCache  int64 // size of Pebble's block cache, of which memtables take 8 MiB; 0 is DefaultIndexCache
+	// MaxIndexCache lets that cache grow with the number of blobs, by eight bytes for each. 0 keeps its size fixed.
+	MaxIndexCache int64
 
 	// Timeout is the time after which a call to the disk is overdue, and the methods of the device return ErrHung. The
 	// disk is probed twice in that time. 0 means no limit and no probes.

@@ -49,6 +49,8 @@ type DevicesConfig struct {
 	Timeout    time.Duration // timeout of a call to a disk
 	Logger     *slog.Logger
 
+	MaxIndexCache int64 // per device; see blob.Options
+
 	// Remote returns the device of another node, or nil for a device of this node.
 	Remote func(ring.Device) blobpool.Remote
 }
@@ -264,7 +266,7 @@ func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.De
 	_, was := os.Stat(dir)
 	dev, err := blobpool.OpenLocal(ctx, blob.Options{
 		Dir: dir, Device: d.ID, OpenFiles: ds.cfg.OpenFiles, Logger: ds.cfg.Logger.With("part", "blob"),
-		Timeout: ds.cfg.Timeout,
+		Timeout: ds.cfg.Timeout, MaxIndexCache: ds.cfg.MaxIndexCache,
 	})
 	if err != nil && !errors.Is(err, blob.ErrHung) && mayCreate && errors.Is(was, fs.ErrNotExist) {
 		// The device could not be created. Leave the directory as it was, for another try.

@@ -8,7 +8,8 @@
 //   - [Guard] keeps Pebble from ending the process when a write fails, and verifies blob files.
 //   - [Guard.SeparateValues] keeps large values out of compactions.
 //   - [Scheduler] starts compactions, but none while the database is being opened.
-//   - [Get] reads a key, and [GetFiltered] one that probably does not exist.
+//   - [Get] reads a key, and [Cache.GetFiltered] one that probably does not exist.
+//   - [Cache] grows with the number of rows.
 //
 // # The mark
 //

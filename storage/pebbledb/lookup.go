@@ -24,12 +24,8 @@ func Get(r Reader, key []byte) ([]byte, io.Closer, error) {
 	return nil, io.NopCloser(nil), nil
 }
 
-// GetFiltered returns what db.Get does, and is meant for keys that probably do not exist. In a large database it is
-// three times as fast for an absent key, and up to a quarter slower for a key that exists.
-//
-// DB.Get (v2.1.7) ignores the Bloom filters of the last level, which has most of the data. So it reads a block of rows
-// for each new key, mostly from outside the cache. Only an iterator can be told to use those filters.
-func GetFiltered(db *pebble.DB, key []byte) ([]byte, io.Closer, error) {
+// getFiltered is Get with the Bloom filters of all levels.
+func getFiltered(db *pebble.DB, key []byte) ([]byte, io.Closer, error) {
 	next := append(key[:len(key):len(key)], 0)
 	it, err := db.NewIter(&pebble.IterOptions{UseL6Filters: true, LowerBound: key, UpperBound: next})
 	if err != nil {

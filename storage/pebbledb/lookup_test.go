@@ -29,7 +29,7 @@ func TestGetFilteredAgreesWithGet(t *testing.T) {
 	testutil.Must(t, err)
 	check := func(key, want string) {
 		t.Helper()
-		value, closer, err := pebbledb.GetFiltered(db, []byte(key))
+		value, closer, err := pebbledb.NewCache(new(pebble.Options), 1<<20, 0).GetFiltered(db, []byte(key))
 		if err == nil {
 			defer closer.Close()
 		}
@@ -60,10 +60,10 @@ func TestGetFilteredFailsOnlyForKeysOfABadTable(t *testing.T) {
 		db.Set(again, []byte("new"), nil)))
 	disk.On()
 	defer disk.Off()
-	if _, _, err := pebbledb.GetFiltered(db, lost); err == nil || errors.Is(err, pebble.ErrNotFound) {
+	if _, _, err := pebbledb.NewCache(new(pebble.Options), 1<<20, 0).GetFiltered(db, lost); err == nil || errors.Is(err, pebble.ErrNotFound) {
 		t.Errorf("a key of the table: %v", err)
 	}
-	value, closer, err := pebbledb.GetFiltered(db, again)
+	value, closer, err := pebbledb.NewCache(new(pebble.Options), 1<<20, 0).GetFiltered(db, again)
 	if err != nil {
 		t.Fatalf("a key that was written again: %v", err)
 	}

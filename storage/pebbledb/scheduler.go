@@ -25,9 +25,12 @@ func NewScheduler() *Scheduler {
 	return &Scheduler{changed: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
-// Start lets compactions run until the database is closed.
-func (s *Scheduler) Start() {
+// Start lets compactions run, and fits the cache to db from time to time, until the database is closed.
+func (s *Scheduler) Start(db *pebble.DB, cache *Cache) {
+	cache.Fit(db)
 	s.task.Go(func() {
+		fit := time.NewTicker(10 * time.Second)
+		defer fit.Stop()
 		tick := time.NewTicker(time.Second) // Pebble does not report every change of what it allows
 		defer tick.Stop()
 		for {
@@ -36,6 +39,8 @@ func (s *Scheduler) Start() {
 				return
 			case <-s.changed:
 			case <-tick.C:
+			case <-fit.C:
+				cache.Fit(db)
 			}
 			s.grant()
 		}

@@ -156,7 +156,7 @@ type Config struct {
 
 	InlineLimit     int64         // larger objects are written to the devices
 	MemoryLimit     int64         // soft limit of the Go heap in bytes, or AutoMemoryLimit; 0 means none
-	CacheSize       int64         // for the metadata store's block cache and memtables
+	CacheSize       int64         // for the metadata store's block cache and memtables, or AutoMemoryLimit
 	ShutdownTimeout time.Duration // how long running requests may take when the server stops
 
 	DeleteGrace time.Duration // how long the blobs of deleted objects stay for requests that still read them
@@ -167,9 +167,11 @@ type Config struct {
 	DeviceTimeout time.Duration // how long a device may be unreachable or broken before its replicas are created again
 	DiskTimeout   time.Duration // timeout for one I/O call to a device's disk
 	ScrubInterval time.Duration // from the end of a device's scrub to the beginning of the next
-	ScrubRate     int64         // bytes per second and device; 0 means no limit
-	RepairRate    int64         // bytes per second; 0 means no limit
-	RepairShare   int           // percent of time that this node spends on repair while it serves clients
+	// ScrubIntervalGiven is set if the operator has chosen ScrubInterval. Otherwise large devices get a longer one.
+	ScrubIntervalGiven bool
+	ScrubRate          int64 // bytes per second and device; 0 means no limit
+	RepairRate         int64 // bytes per second; 0 means no limit
+	RepairShare        int   // percent of time that this node spends on repair while it serves clients
 
 	DefaultOwnership  string // for new buckets: BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter
 	BlockPublicAccess bool   // default for new buckets
@@ -216,7 +218,7 @@ func Default() Config {
 		AccessLog:         "errors",
 		InlineLimit:       maxInlineLimit,
 		MemoryLimit:       AutoMemoryLimit,
-		CacheSize:         96 << 20,
+		CacheSize:         AutoMemoryLimit,
 		ShutdownTimeout:   20 * time.Second,
 		DeleteGrace:       10 * time.Minute,
 		JournalInterval:   15 * time.Second,
@@ -358,7 +360,7 @@ func (c *Config) Validate() error {
 	if c.AuditInterval <= 0 {
 		return fmt.Errorf("audit-interval: %v is not positive", c.AuditInterval)
 	}
-	if c.CacheSize < 1<<20 {
+	if c.CacheSize < 1<<20 && c.CacheSize != AutoMemoryLimit {
 		return fmt.Errorf("cache-size: %d bytes is below 1MiB", c.CacheSize)
 	}
 	if c.ShutdownTimeout <= 0 {

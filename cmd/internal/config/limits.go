@@ -23,6 +23,8 @@ const (
 	AdminConnections = 32   // connections for health and metrics
 	otherFiles       = 64
 
+	storeCache = 96 << 20 // for a small metadata store
+
 	// Memory per upload: the buffers of its connection and those for the blob, and the buffers for each replica of the
 	// blob.
 	memoryPerUpload  = 128 << 10
@@ -36,6 +38,10 @@ type Limits struct {
 	GuestSockets            int
 	Connections, Uploads    int
 	UnauthenticatedBytes    int64 // bytes for requests of unauthenticated clients
+
+	// The block cache of the metadata store grows with its rows, from StoreCache to at most MaxStoreCache bytes. That of
+	// each device's index grows to at most MaxDeviceCache bytes.
+	StoreCache, MaxStoreCache, MaxDeviceCache int64
 }
 
 // newLimits divides the file descriptors and the memory. files is the number of descriptors, memory the number of
@@ -73,7 +79,16 @@ func (c *Config) Limits() Limits {
 	replicas := min(cmp.Or(c.Replicas, datadir.DefaultReplicas), len(c.Data))
 	l := newLimits(files, memory(), len(c.Data), replicas, c.Hypervisor != "off")
 	l.Connections = cmp.Or(c.MaxConnections, l.Connections)
+	l.sizeCaches(c.CacheSize, cmp.Or(c.HeapLimit(), memory()), len(c.Data))
 	return l
+}
+
+// sizeCaches gives up to half of the heap to the metadata store's cache, and up to a quarter to those of all devices.
+func (l *Limits) sizeCaches(cacheSize, heap int64, devices int) {
+	l.StoreCache, l.MaxStoreCache, l.MaxDeviceCache = cacheSize, cacheSize, heap/4/int64(max(devices, 1))
+	if cacheSize == AutoMemoryLimit {
+		l.StoreCache, l.MaxStoreCache = storeCache, max(storeCache, heap/2)
+	}
 }
 
 // HeapLimit returns the soft limit of the Go heap in bytes, or 0 for none.

@@ -113,7 +113,7 @@ func load(fs *pflag.FlagSet, environ []string, c Config, m *Memory) (Config, err
 			return Config{}, fmt.Errorf("%s: %w (from %s)", s.Name, err, origin[s.Name])
 		}
 	}
-	c.HypervisorGiven = origin["hypervisor"] != ""
+	c.HypervisorGiven, c.ScrubIntervalGiven = origin["hypervisor"] != "", origin["scrub-interval"] != ""
 	if c.IndexStore != "" && origin["inline-limit"] == "" {
 		c.InlineLimit = externalInlineLimit
 	}

@@ -336,8 +336,9 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.Pprof }},
 		{Name: "memory-limit", Usage: "soft limit on the heap `size`; auto is a quarter of the memory; 0 for no limit",
 			field: func(c *Config) any { return (*memoryLimit)(&c.MemoryLimit) }},
-		{Name: "cache-size", Usage: "`size` of the metadata store's block cache",
-			field: func(c *Config) any { return (*size)(&c.CacheSize) }},
+		{Name: "cache-size", Usage: "`size` of the metadata store's block cache; auto grows from 96MiB with the " +
+			"number of records, up to half of --memory-limit",
+			field: func(c *Config) any { return (*memoryLimit)(&c.CacheSize) }},
 		{Name: "inline-limit",
 			Usage: "maximum `size` of objects stored inline in the metadata store, and so on every node; " +
 				"0 disables inlining; at most 16KiB; defaults to 512 with --index-store",
@@ -359,7 +360,8 @@ func Settings() []Setting {
 			Usage: "`time` after which an unreachable device's replicas are rebuilt on other devices",
 			field: func(c *Config) any { return &c.DeviceTimeout }},
 		{Name: "scrub-interval",
-			Usage: "`time` between scrubs of a device; the orphan scan runs twice as often",
+			Usage: "`time` between scrubs of a device; the orphan scan runs twice as often; unless it is set, " +
+				"devices with more than 500 GB get a day for each 500 GB, up to 30 days",
 			Page:  "disks.md#scrubs-rebuilds-and-orphan-scans",
 			field: func(c *Config) any { return &c.ScrubInterval }},
 		{Name: "scrub-rate", Usage: "maximum scrub read rate for each device, as a `size` per second; 0 for no limit",

@@ -67,7 +67,8 @@ func (s *Server) openStore(ctx context.Context) (err error) {
 	// enough for a launch of 5,000 instances, so that a host that falls behind need not list all rows again
 	c.Engine.WatchBytes = 16 << 20
 	c.Engine.ChangeLog = s.cfg.JournalInterval > 0
-	c.Engine.CacheBytes, c.Engine.OpenFiles = s.cfg.CacheSize, s.limits.StoreFiles
+	c.Engine.CacheBytes, c.Engine.MaxCacheBytes = s.limits.StoreCache, s.limits.MaxStoreCache
+	c.Engine.OpenFiles = s.limits.StoreFiles
 	if s.storage.files, err = datadir.OpenStore(ctx, s.dir, c); err != nil {
 		return err
 	}
@@ -80,7 +81,7 @@ func (s *Server) openDevices(ctx context.Context) (err error) {
 	c := datadir.DevicesConfig{
 		Store: s.storage.files, Replicas: s.cfg.Replicas, Zone: s.cfg.NodeZone, Joined: s.node.Joined(),
 		OpenFiles: s.limits.DeviceFiles, Remote: s.node.RemoteDevice, Logger: s.log, Coding: s.cfg.ErasureCode,
-		MaxUploads: s.limits.Uploads, Timeout: s.cfg.DiskTimeout,
+		MaxUploads: s.limits.Uploads, Timeout: s.cfg.DiskTimeout, MaxIndexCache: s.limits.MaxDeviceCache,
 	}
 	if !s.node.ComputeOnly() {
 		c.DataDirs = s.cfg.Data
@@ -168,6 +169,9 @@ func (s *Server) openRepair(ctx context.Context) (err error) {
 	c.OrphanGrace, c.FailAfter, c.BusyShare = s.cfg.OrphanGrace, s.cfg.DeviceTimeout, s.cfg.RepairShare
 	c.AuditRate, c.ReplicateRate = s.cfg.ScrubRate, s.cfg.RepairRate
 	c.AuditInterval, c.OrphanInterval = s.cfg.ScrubInterval, s.cfg.ScrubInterval/2
+	if s.cfg.ScrubIntervalGiven {
+		c.ScrubBytesPerDay = 0
+	}
 	c.Logger, c.Observer = s.log.With("part", "repair"), &s.controllers
 	c.Node, c.CheckOrphanRemoval = s.dir.ID(), s.checkOrphanRemoval
 	c.RecordCorrupt = s.s3.objects.Scrubber.RecordCorrupt

@@ -24,7 +24,9 @@ type Config struct {
 	// CacheBytes is the memory for table blocks and memtables together, because Pebble counts memtables as part of the
 	// cache. Under load there are two to four memtables. So it should be at least four times MemTableBytes; otherwise
 	// nothing is left for blocks when the load is high. The row cache takes up to an eighth of it in addition.
-	CacheBytes    int64
+	CacheBytes int64
+	// MaxCacheBytes lets the cache grow beyond CacheBytes, by four bytes for each row. 0 keeps its size fixed.
+	MaxCacheBytes int64
 	MemTableBytes uint64 // size of a memtable; commits wait if four are full and not flushed yet
 
 	// ReserveBytes is the free space on the device to keep for flushes, compactions and deletes. If less is free,

@@ -205,7 +205,7 @@ func (d *derivedDisk) get(key []byte) ([]byte, error) {
 		return nil, kv.ErrClosed
 	}
 	defer d.st.leave()
-	value, closer, err := pebbledb.GetFiltered(d.st.db, key)
+	value, closer, err := d.st.cache.GetFiltered(d.st.db, key)
 	if err == pebble.ErrNotFound {
 		return nil, nil
 	} else if err != nil {

@@ -2,7 +2,9 @@ package local_test
 
 import (
 	"encoding/binary"
+	"errors"
 	"flag"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/fsm"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
@@ -139,4 +142,59 @@ func BenchmarkSmallObjects(b *testing.B) {
 		fsys.settle()
 		b.ReportMetric(float64(st.Usage().DiskBytes)/float64(full), "space-left")
 	}
+}
+
+var (
+	growthRecords = flag.Int("growth.records", 12_500_000, "records that BenchmarkPutAmongManyRecords loads")
+	growthCache   = flag.Int64("growth.cache", 40, "its initial cache in MiB")
+	growthLimit   = flag.Int64("growth.limit", 1024, "the limit of that cache in MiB")
+)
+
+// loadRecords replaces shard 1 with n records. Record i has the key benchKey(2 * i).
+func loadRecords(t testing.TB, st *local.Store, n int) {
+	noise, i := random(1<<20), 0
+	var key []byte
+	value := make([]byte, fsm.RevisionLen+120)
+	testutil.Must(t, st.Import(t.Context(), 1, 1, func() ([]byte, []byte, error) {
+		if i++; i > n {
+			return nil, nil, io.EOF
+		}
+		key = fsm.AppendKey(key[:0], 1, benchKey(uint64(2*i)))
+		copy(value[fsm.RevisionLen:], noise[rand.N(1<<19):][:40])
+		return key, value, nil
+	}))
+}
+
+// putNewRecords commits new records between those of loadRecords, as a PUT does. It returns the bytes that were read
+// from files for each.
+func putNewRecords(t testing.TB, st *local.Store, fsys *countingFS, among, puts int) float64 {
+	before := fsys.read.Load()
+	for range puts {
+		b, key := new(kv.Batch), benchKey(uint64(2*rand.N(among)+1))
+		b.IfAbsent(key)
+		b.Put(key, make([]byte, 120))
+		if _, err := st.Apply(t.Context(), 1, b, st.Position(1)+1); !errors.Is(err, kv.ErrConditionFailed) {
+			testutil.Must(t, err)
+		}
+	}
+	return float64(fsys.read.Load()-before) / float64(puts)
+}
+
+// BenchmarkPutAmongManyRecords reports the bytes that a PUT reads from files in a large store, once the cache is warm.
+// It needs 60 bytes of disk space for each record.
+func BenchmarkPutAmongManyRecords(b *testing.B) {
+	const puts = 30_000
+	fsys := &countingFS{FS: vfs.Default}
+	st := openDisk(b, func(c *local.Config) {
+		c.FS, c.CacheBytes, c.MaxCacheBytes = fsys, *growthCache<<20, *growthLimit<<20
+	})
+	loadRecords(b, st, *growthRecords)
+	time.Sleep(11 * time.Second) // until the cache has been fitted to the rows
+	putNewRecords(b, st, fsys, *growthRecords, 2*puts)
+	for b.Loop() {
+		start := time.Now()
+		b.ReportMetric(putNewRecords(b, st, fsys, *growthRecords, puts), "B-read/put")
+		b.ReportMetric(float64(time.Since(start).Microseconds())/puts, "µs/put")
+	}
+	b.ReportMetric(float64(st.Usage().CacheBytes>>20), "cached-MiB")
 }

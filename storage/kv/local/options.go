@@ -17,10 +17,8 @@ import (
 // has measurements.
 func pebbleOptions(
 	cfg *Config, g *pebbledb.Guard, changed func(), damage *damageLog,
-) (*pebble.Options, interface{ Unref() }) {
-	cache := pebble.NewCache(cfg.CacheBytes)
+) (*pebble.Options, *pebbledb.Cache) {
 	o := &pebble.Options{
-		Cache:              cache,
 		FS:                 g,
 		FormatMajorVersion: pebbledb.Format,
 		Logger:             g.Logger(),
@@ -60,7 +58,7 @@ func pebbleOptions(
 	}
 	o.EventListener = eventListener(cfg.Logger, changed, report)
 	g.SeparateValues(o, report)
-	return o, cache
+	return o, pebbledb.NewCache(o, cfg.CacheBytes, cfg.MaxCacheBytes)
 }
 
 // eventListener logs the events of Pebble at level debug, and problems at higher levels. It calls changed after events

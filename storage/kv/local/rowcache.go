@@ -139,9 +139,10 @@ func (l *rowList) remove(key []byte, hash uint32) {
 // cachedReader reads the user's keys of one shard through the row cache. It always returns what Pebble would: a write
 // removes its keys from the cache before Pebble applies it, and a read that overlaps a write adds nothing.
 type cachedReader struct {
-	db    *pebble.DB
-	cache *rowCache
-	shard kv.Shard
+	db     *pebble.DB
+	blocks *pebbledb.Cache
+	cache  *rowCache
+	shard  kv.Shard
 
 	writes  atomic.Uint64 // counts the beginnings and the ends of writes, so it is odd during one
 	cleared atomic.Uint64 // rows that were read before this count of writes are stale
@@ -185,7 +186,7 @@ func (r *cachedReader) Get(key []byte) ([]byte, io.Closer, error) {
 func (r *cachedReader) fromPebble(key []byte) (stored []byte, closer io.Closer, err error) {
 	expectAbsent := r.lastAbsent.Load()
 	if expectAbsent {
-		stored, closer, err = pebbledb.GetFiltered(r.db, key)
+		stored, closer, err = r.blocks.GetFiltered(r.db, key)
 	} else {
 		stored, closer, err = pebbledb.Get(r.db, key)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // A read that comes after a write has begun, and before Pebble shows it, must not leave the old value in the cache.
@@ -17,7 +18,7 @@ import (
 func TestReadDuringWriteCachesNoOldValue(t *testing.T) {
 	db := testutil.MustGet(pebble.Open("db", &pebble.Options{FS: vfs.NewMem()}))(t)
 	defer db.Close()
-	r := &cachedReader{db: db, cache: newRowCache(1 << 20)}
+	r := &cachedReader{db: db, blocks: pebbledb.NewCache(new(pebble.Options), 1<<20, 0), cache: newRowCache(1 << 20)}
 	key := []byte("k")
 	var put kv.Batch
 	put.Put(key, nil)

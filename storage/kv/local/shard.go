@@ -35,7 +35,7 @@ func newShard(st *pebbleStore, id kv.Shard, cache *rowCache) (*shard, error) {
 	if err != nil {
 		return nil, err
 	}
-	sh := &shard{id: id, st: st, rows: cachedReader{db: st.db, cache: cache, shard: id}}
+	sh := &shard{id: id, st: st, rows: cachedReader{db: st.db, blocks: st.cache, cache: cache, shard: id}}
 	sh.mu.machine = m
 	index := uint64(m.Record().Index)
 	sh.durable.index.Store(index) // Open has made everything durable that it has found

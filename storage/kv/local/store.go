@@ -67,6 +67,7 @@ type pebbleStore struct {
 	mark   *pebbledb.MarkedFS // used by the guard
 	shards []*shard
 	rows   *rowCache
+	cache  *pebbledb.Cache
 
 	compactions  *pebbledb.Scheduler
 	tableOptions sstable.WriterOptions // for the tables of an Import
@@ -150,7 +151,8 @@ func (st *pebbleStore) open() error {
 	if st.db, err = pebble.Open(cfg.Dir, opts); err != nil {
 		return err
 	}
-	st.compactions.Start()
+	st.cache = cache
+	st.compactions.Start(st.db, cache)
 	opts.EnsureDefaults()
 	st.tableOptions = opts.MakeWriterOptions(0, st.db.TableFormat())
 	if err := st.mark.Opened(); err != nil {
