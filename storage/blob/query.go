@@ -87,6 +87,32 @@ func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(I
 	if to != 0 {
 		upper = name{part: to}.key()
 	}
+	return d.eachBetween(ctx, next, upper, fn)
+}
+
+// Slice is one of Count equal ranges of the IDs of a partition. IDs are random, so the slices have about equally many
+// blobs. All replicas and fragments of a blob are in the same slice.
+type Slice struct {
+	Partition    blobref.Partition
+	Index, Count uint32 // Index is below Count
+}
+
+// start returns the first key of the slice with the given index.
+func (s Slice) start(index uint32) []byte {
+	if index >= s.Count {
+		return name{part: s.Partition + 1}.key()
+	}
+	n := name{part: s.Partition}
+	binary.BigEndian.PutUint32(n.id[:], uint32(uint64(index)<<32/uint64(s.Count)))
+	return n.key()
+}
+
+// EachOf is like Each, for a slice of one partition.
+func (d *Device) EachOf(ctx context.Context, s Slice, fn func(Info) error) error {
+	return d.eachBetween(ctx, s.start(s.Index), s.start(s.Index+1), fn)
+}
+
+func (d *Device) eachBetween(ctx context.Context, next, upper []byte, fn func(Info) error) error {
 	for {
 		if err := ctx.Err(); err != nil {
 			return err

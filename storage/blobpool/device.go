@@ -21,6 +21,7 @@ type Device interface {
 	Find(ctx context.Context, ref blobref.Ref) ([]blob.Info, error)
 	Stat(ctx context.Context, ref blobref.Ref) (blob.Info, error)
 	Each(ctx context.Context, from, to blobref.Partition, fn func(blob.Info) error) error
+	EachOf(ctx context.Context, s blob.Slice, fn func(blob.Info) error) error
 	Verify(ctx context.Context, ref blobref.Ref, limit func(ctx context.Context, n int) error) error
 	Prefetch(ctx context.Context, refs ...blobref.Ref) error
 	Quarantine(ctx context.Context, ref blobref.Ref) error

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"math/bits"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,6 +43,7 @@ type DevicesConfig struct {
 	DataDirs   []string      // directories that must be devices; none on a compute-only node
 	Replicas   int           // 0 keeps the number that the ring has, or DefaultReplicas for a new ring
 	Coding     string        // for a new ring; see ring.ParseCoding. Empty is "auto", or "off" if Replicas is set.
+	Partitions int           // for a new ring: a power of two, or 0 for the default
 	Zone       string        // failure domain of new devices
 	Joined     bool          // the server has joined a cluster that another server founded
 	OpenFiles  int           // per device
@@ -90,6 +92,9 @@ func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, 
 	}
 	c.Ring.Replicas, c.Pool.Logger = cmp.Or(cfg.Replicas, DefaultReplicas), cfg.Logger.With("part", "blobs")
 	c.Pool.MaxFragments = cfg.MaxUploads
+	if cfg.Partitions > 0 {
+		c.Ring.Power = bits.Len(uint(cfg.Partitions)) - 1
+	}
 	c.Ring.Coding.On = cfg.Replicas == 0
 	if cfg.Coding != "" {
 		if c.Ring.Coding, err = ring.ParseCoding(cfg.Coding); err != nil {
@@ -131,6 +136,9 @@ func (ds *Devices) ApplyConfig(ctx context.Context) error {
 		// A restart with an old setting must not convert all data.
 		ds.cfg.Logger.Warn("--erasure-code applies only to a new region; to convert this one, run: aureole ring code "+
 			ds.cfg.Coding, "code", have)
+	}
+	if have := ds.Manager.Ring().Partitions(); ds.cfg.Partitions > 0 && ds.cfg.Partitions != have {
+		ds.cfg.Logger.Warn("--partitions applies only to a new region, and is ignored", "partitions", have)
 	}
 	for _, full := range ds.full() {
 		ds.cfg.Logger.Warn(full)

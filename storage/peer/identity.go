@@ -15,7 +15,7 @@ import (
 // protocol names the version of frames and messages. TLS refuses a connection whose ends have none in common.
 const (
 	protocolFamily = "aureole/"
-	protocol       = protocolFamily + "10"
+	protocol       = protocolFamily + "11"
 )
 
 // maxEndorsements limits the endorsement chain that a node presents or verifies. An endorsement is a certificate for a

@@ -17,6 +17,7 @@ type Config struct {
 	ReplicateRate     int64         // rate limit of the node, in bytes of whole blobs
 	BusyShare         int           // percent of the time in which a node repairs while clients use the cluster
 	ReplicateParallel int           // blobs copied concurrently, so that they share syncs
+	ListPage          int64         // about so many replicas and fragments of a partition are listed at a time; 0 is all
 
 	AuditInterval time.Duration
 	AuditRate     int64 // scrub rate limit per device; also limits the orphan search, where each blob counts as 64 KiB
@@ -54,7 +55,7 @@ type Config struct {
 // DefaultConfig returns a configuration that leaves most of a disk's bandwidth to requests.
 func DefaultConfig() Config {
 	return Config{
-		ReplicateInterval: time.Hour, BusyShare: 10, ReplicateParallel: 8,
+		ReplicateInterval: time.Hour, BusyShare: 10, ReplicateParallel: 8, ListPage: 1 << 16,
 		AuditInterval: 24 * time.Hour, AuditRate: 50 << 20,
 		ScrubBytesPerDay: 500e9, // 180 TB a year; large hard disks are rated for 550
 		CollectInterval:  5 * time.Second, CollectBatch: 512,
@@ -78,6 +79,9 @@ func (c Config) Validate() error {
 	}
 	if c.AuditRate < 0 || c.ScrubBytesPerDay < 0 || c.CompactRate < 0 || c.ReplicateRate < 0 {
 		return errors.New("repair: config: negative rate")
+	}
+	if c.ListPage < 0 {
+		return errors.New("repair: config: negative list page")
 	}
 	if c.ReplicateParallel < 1 || c.CollectBatch < 1 {
 		return errors.New("repair: config: parallel pushes and collector batch must be at least 1")

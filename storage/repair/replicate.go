@@ -108,7 +108,7 @@ func (ps *pass) run(ctx context.Context) {
 			if ps.outdated(ctx) {
 				break
 			}
-			for _, h := range ps.list(ctx, p) {
+			for h := range ps.list(ctx, p) {
 				if next, last := ps.plan(h.have), priority == p.last; last || next.priority() <= priority {
 					ps.repair(ctx, h, next, last, pace)
 				}

@@ -74,6 +74,7 @@ func newMachineAt(t testing.TB, root string, devices, replicas int) *machine {
 	}
 	mc.rcfg = repair.DefaultConfig()
 	mc.rcfg.AuditRate, mc.rcfg.CompactRate = 0, 0
+	mc.rcfg.ListPage = 4 // so that all tests list partitions in several pages
 	mc.rcfg.CollectInterval = 10 * time.Millisecond
 	mc.start()
 	t.Cleanup(func() {

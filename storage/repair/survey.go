@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"maps"
 	"slices"
@@ -29,6 +30,7 @@ type partition struct {
 		sample blobpool.Locations
 	}
 	disagree bool
+	entries  int64 // replicas and fragments on all devices
 
 	writes map[int]int64 // number of blobs that need a write, by priority
 	last   int           // the last priority for which the partition has work
@@ -38,6 +40,7 @@ func (p *partition) add(id blobref.DeviceID, g blob.Group, d blob.Digest) {
 	if !slices.Contains(p.devices, id) {
 		p.devices = append(p.devices, id)
 	}
+	p.entries += d.Blobs
 	class, ref := &p.classes[0], blobref.Ref{Partition: p.number}
 	if g.Large {
 		class, ref.Size = &p.classes[1], blobref.MinCoded
@@ -119,7 +122,7 @@ func (ps *pass) assess(ctx context.Context, p *partition) (priorities map[int]bo
 		}
 	}
 	if p.disagree {
-		for _, h := range ps.list(ctx, p) {
+		for h := range ps.list(ctx, p) {
 			note(h.have, 1, h.have[0].Ref.Blob().Size)
 		}
 	}
@@ -163,14 +166,30 @@ type holders struct {
 	stale   bool      // the listing is older than listingTTL
 }
 
-// list returns the blobs of a partition.
-func (ps *pass) list(ctx context.Context, p *partition) map[blobref.Ref]holders {
+// list yields the blobs of a partition. It has only a page of them in memory, because a partition can have millions.
+func (ps *pass) list(ctx context.Context, p *partition) iter.Seq[holders] {
+	return func(yield func(holders) bool) {
+		s := blob.Slice{Partition: p.number, Count: 1}
+		if page := ps.r.cfg.ListPage; page > 0 {
+			s.Count += uint32(p.entries / page)
+		}
+		for ; s.Index < s.Count && !ps.outdated(ctx); s.Index++ {
+			for _, h := range ps.listSlice(ctx, p, s) {
+				if !yield(h) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (ps *pass) listSlice(ctx context.Context, p *partition, s blob.Slice) map[blobref.Ref]holders {
 	ids := slices.Concat(p.devices, ps.ring.Devices(p.number), ps.ring.FragmentDevices(p.number))
 	slices.Sort(ids)
 	found := make(map[blobref.Ref]holders)
 	var mu sync.Mutex
 	ps.each(ctx, slices.Compact(ids), func(dev blobpool.Device) error {
-		return dev.Each(ctx, p.number, p.number+1, func(in blob.Info) error {
+		return dev.EachOf(ctx, s, func(in blob.Info) error {
 			mu.Lock()
 			defer mu.Unlock()
 			h := found[in.Ref.Blob()]

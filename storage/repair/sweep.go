@@ -66,7 +66,7 @@ func (ps *pass) oldest(ctx context.Context, partitions []*partition, priority in
 		if ps.outdated(ctx) {
 			return nil
 		}
-		for _, h := range ps.list(ctx, p) {
+		for h := range ps.list(ctx, p) {
 			if after.have != nil && byAge(h, after) <= 0 {
 				continue
 			}

@@ -11,7 +11,6 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobpool/remote"
-	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/peer/peertest"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
@@ -22,9 +21,9 @@ type countedListings struct {
 	calls *atomic.Int64
 }
 
-func (d countedListings) Each(ctx context.Context, from, to blobref.Partition, fn func(blob.Info) error) error {
+func (d countedListings) EachOf(ctx context.Context, s blob.Slice, fn func(blob.Info) error) error {
 	d.calls.Add(1)
-	return d.Remote.Each(ctx, from, to, fn)
+	return d.Remote.EachOf(ctx, s, fn)
 }
 
 func (d countedListings) Digests(ctx context.Context, ringVersion uint64) (blob.Digests, error) {

@@ -36,7 +36,8 @@ func FlagGroups() []FlagGroup {
 			"encrypt-overlay guest-reach guest-endpoint public-domain dns-listen dns-name website-address"},
 		{"Use several disks and machines", "replicas store-replicas store-dir region-listen " +
 			"join compute-only node-name node-zone host-zone " +
-			"cluster-address cluster-peers election-timeout host-lease device-timeout index-store erasure-code repair-share"},
+			"cluster-address cluster-peers election-timeout host-lease device-timeout index-store erasure-code " +
+			"partitions repair-share"},
 		{"Configure S3", "s3-dialect default-encryption default-object-ownership block-public-access " +
 			"default-transition-size"},
 		{"Deliver notifications", "public-url smtp-url smtp-from"},

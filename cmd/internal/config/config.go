@@ -58,6 +58,7 @@ type Config struct {
 	TrustedProxies  []string // address ranges of proxies whose X-Forwarded-For and X-Forwarded-Proto are believed
 
 	Replicas       int      // replicas of each large object; 0 means min(3, devices)
+	Partitions     int      // partitions of a new region's ring; 0 is the default
 	ErasureCode    string   // erasure code of a new region; see datadir.DevicesConfig.Coding
 	Region         string   // the region that the server reports
 	RegionListen   string   // host:port for the calls of a paired region; "" for none
@@ -298,6 +299,10 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("erasure-code: %w", err)
 	} else if coding.On && c.Replicas == 1 {
 		return errors.New("erasure-code: small objects and writes during a failure need --replicas 2 or more")
+	}
+	// With more partitions, the ring of a large cluster would not fit into one row of the metadata store.
+	if n := c.Partitions; n != 0 && (n < 256 || n > 65536 || n&(n-1) != 0) {
+		return fmt.Errorf("partitions: %d is not a power of two from 256 to 65536", n)
 	}
 	if c.Replicas < 0 || c.Replicas > 16 {
 		return fmt.Errorf("replicas: %d is outside 0 (automatic) to 16", c.Replicas)

@@ -88,6 +88,10 @@ func Settings() []Setting {
 		{Name: "index-password", Usage: "password for the --index-store database, instead of a password file",
 			NoFlag: true, Secret: true,
 			field: func(c *Config) any { return &c.IndexPassword }},
+		{Name: "partitions",
+			Usage: "`number` of partitions in a new region's ring: a power of two from 256 to 65536; 0 means 4096",
+			Page:  "disks.md#partitions",
+			field: func(c *Config) any { return &c.Partitions }},
 		{Name: "erasure-code",
 			Usage: "erasure `code` for large objects in a new region: auto, off, or DATA+PARITY; defaults to auto, " +
 				"or off with --replicas",

@@ -82,6 +82,7 @@ func (s *Server) openDevices(ctx context.Context) (err error) {
 		Store: s.storage.files, Replicas: s.cfg.Replicas, Zone: s.cfg.NodeZone, Joined: s.node.Joined(),
 		OpenFiles: s.limits.DeviceFiles, Remote: s.node.RemoteDevice, Logger: s.log, Coding: s.cfg.ErasureCode,
 		MaxUploads: s.limits.Uploads, Timeout: s.cfg.DiskTimeout, MaxIndexCache: s.limits.MaxDeviceCache,
+		Partitions: s.cfg.Partitions,
 	}
 	if !s.node.ComputeOnly() {
 		c.DataDirs = s.cfg.Data

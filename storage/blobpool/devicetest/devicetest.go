@@ -145,6 +145,16 @@ func testList(f *fixture) {
 		}
 	}
 	list(1, 3, refs[1:3])
+	for _, count := range []uint32{1, 2, 7} {
+		var got []blobref.Ref
+		for i := range count {
+			s := blob.Slice{Partition: refs[1].Partition, Index: i, Count: count}
+			f.want("EachOf", f.dev.EachOf(f.ctx, s, func(in blob.Info) error { got = append(got, in.Ref); return nil }), nil)
+		}
+		if !slices.Equal(got, refs[1:2]) {
+			f.Errorf("the %d slices of a partition have %v, want %v", count, got, refs[1:2])
+		}
+	}
 	f.want("Each that is stopped", f.dev.Each(f.ctx, 0, 0, func(blob.Info) error { return io.ErrNoProgress }),
 		io.ErrNoProgress)
 	for range 2 {

@@ -229,7 +229,17 @@ func (d *Device) Stat(ctx context.Context, ref blobref.Ref) (blob.Info, error) {
 
 // Each implements blobpool.Device.
 func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(blob.Info) error) error {
-	return d.stream(ctx, d.request(opList, blobref.Ref{}).Uint(uint64(from), uint64(to)), func(p []byte) error {
+	return d.list(ctx, d.request(opList, blobref.Ref{}).Uint(uint64(from), uint64(to)), fn)
+}
+
+// EachOf implements blobpool.Device.
+func (d *Device) EachOf(ctx context.Context, s blob.Slice, fn func(blob.Info) error) error {
+	request := d.request(opListSlice, blobref.Ref{}).Uint(uint64(s.Partition), uint64(s.Index), uint64(s.Count))
+	return d.list(ctx, request, fn)
+}
+
+func (d *Device) list(ctx context.Context, request peer.Message, fn func(blob.Info) error) error {
+	return d.stream(ctx, request, func(p []byte) error {
 		infos := peer.Decoder{Rest: p}
 		for len(infos.Rest) > 0 && infos.Err == nil {
 			in := decodeInfo(&infos)

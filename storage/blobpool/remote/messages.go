@@ -37,6 +37,7 @@ const (
 	opInSnapshot = 10 // prefix: followed by a snapshot number and a request to run against that snapshot
 	opDigests    = 11
 	opPrefetch   = 12
+	opListSlice  = 13 // responds like opList
 )
 
 const chunkLen = 256 << 10

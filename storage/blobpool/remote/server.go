@@ -85,7 +85,11 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		// An empty frame ends the data. The returned status is sent after it.
 		return status(read(ctx, c, dev, ref, d)), c.Send(nil)
 	case opList:
-		return status(list(ctx, c, dev, d)), c.Send(nil)
+		from, to := blobref.Partition(d.Uint()), blobref.Partition(d.Uint())
+		return status(list(c, func(fn func(blob.Info) error) error { return dev.Each(ctx, from, to, fn) })), c.Send(nil)
+	case opListSlice:
+		s := blob.Slice{Partition: blobref.Partition(d.Uint()), Index: uint32(d.Uint()), Count: uint32(d.Uint())}
+		return status(list(c, func(fn func(blob.Info) error) error { return dev.EachOf(ctx, s, fn) })), c.Send(nil)
 	case opDigests:
 		return status(digests(ctx, c, dev, d.Uint())), c.Send(nil)
 	case opStat:
@@ -179,9 +183,10 @@ func read(ctx context.Context, c *peer.Conn, dev blobpool.Device, ref blobref.Re
 	return errors.Join(err, d.Err)
 }
 
-func list(ctx context.Context, c *peer.Conn, dev blobpool.Device, d *peer.Decoder) error {
+// list sends the blobs for which each calls its argument.
+func list(c *peer.Conn, each func(func(blob.Info) error) error) error {
 	var m peer.Message
-	err := dev.Each(ctx, blobref.Partition(d.Uint()), blobref.Partition(d.Uint()), func(in blob.Info) (err error) {
+	err := each(func(in blob.Info) (err error) {
 		if m = appendInfo(m, in); len(m) > chunkLen/4 {
 			m, err = m[:0], c.Send(m)
 		}
