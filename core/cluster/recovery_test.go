@@ -150,9 +150,10 @@ func (n *storageNode) want(key string, value []byte) {
 	}
 }
 
-// damage changes the first of some bytes in the tables of a stopped node's store.
+// damage changes the first of some bytes in the tables and blob files of a stopped node's store.
 func (n *storageNode) damage(content []byte) {
-	for _, name := range testutil.MustGet(filepath.Glob(n.path + "/store/*.sst"))(n.t) {
+	tables := testutil.MustGet(filepath.Glob(n.path + "/store/*.sst"))(n.t)
+	for _, name := range append(tables, testutil.MustGet(filepath.Glob(n.path+"/store/*.blob"))(n.t)...) {
 		if data := testutil.MustGet(os.ReadFile(name))(n.t); bytes.Contains(data, content) {
 			data[bytes.Index(data, content)] ^= 0x10
 			testutil.Must(n.t, os.WriteFile(name, data, 0o600))

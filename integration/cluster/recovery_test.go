@@ -173,9 +173,10 @@ func TestFiveNodesSurviveTwoAndRecoverFromThree(t *testing.T) {
 	objects(c.add(), "GET", 2)
 }
 
-// flipBits changes bytes all over the tables of a stopped node's store, or only in their first quarter.
+// flipBits changes bytes all over the tables and blob files of a stopped node's store, or only in their first quarter.
 func (m *node) flipBits(store string, everywhere bool) {
 	tables := testutil.MustGet(filepath.Glob(filepath.Join(m.disk, store, "*.sst")))(m.t)
+	tables = append(tables, testutil.MustGet(filepath.Glob(filepath.Join(m.disk, store, "*.blob")))(m.t)...)
 	for _, name := range tables {
 		data := testutil.MustGet(os.ReadFile(name))(m.t)
 		for at := 100; at < len(data) && (everywhere || len(data) > 100_000 && at < len(data)/4); at += 5000 {

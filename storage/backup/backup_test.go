@@ -363,3 +363,18 @@ func TestLockRemovesOnlyItsOwnTemporaryFiles(t *testing.T) {
 		t.Errorf("after Lock, tmp has %v (%v), want only notes", left, err)
 	}
 }
+
+func TestUnchangedTablesAndBlobFilesAreNotReadAgain(t *testing.T) {
+	r := newRig(t, 1)
+	for _, want := range []int{3, 1} {
+		read, w := 0, r.begin()
+		for _, name := range []string{"000001.sst", "000002.blob", "000003.log"} {
+			testutil.Must(t, w.AddFile(name, r.table, func(context.Context, string) error { read++; return nil }))
+		}
+		testutil.MustGet(w.Finish(nil))(t)
+		testutil.Must(t, w.Close())
+		if read != want {
+			t.Errorf("the backup has read %d files, want %d", read, want)
+		}
+	}
+}
