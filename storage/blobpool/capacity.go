@@ -51,7 +51,7 @@ func CapacityOf(rg *ring.Ring, devices []DeviceUsage) (c Capacity) {
 		devicesOf, data, width = rg.FragmentDevices, float64(code.Data), float64(code.Width())
 	}
 	slots := make(map[blobref.DeviceID]float64)
-	for p := range blobref.Partition(rg.Partitions()) {
+	for p := range blobref.Partition(rg.MainPartitions()) {
 		for _, id := range devicesOf(p) {
 			slots[id]++
 		}
@@ -60,7 +60,7 @@ func CapacityOf(rg *ring.Ring, devices []DeviceUsage) (c Capacity) {
 	for id, bytes := range free {
 		if n := slots[id]; n > 0 {
 			// The device holds 1/data of each object in n of the partitions.
-			available = min(available, float64(bytes)*data*float64(rg.Partitions())/n)
+			available = min(available, float64(bytes)*data*float64(rg.MainPartitions())/n)
 		}
 	}
 	c.Available, c.Left = int64(available), int64(available*width/data)

@@ -27,35 +27,68 @@ type run struct {
 	blobs, bytes int64
 
 	near      []blobref.DeviceID // see nearDevices
-	measured  time.Time          // when near was set
+	ssds      []blobref.DeviceID // see ssdsWithSpace
+	measured  time.Time          // when near and ssds were set
 	measuring bool
 }
 
 // ChoosePartition returns the partition for a new blob of size bytes. As a rule that is the partition of the name. In
-// a cluster, small blobs that are written at the same time get the same partition instead.
+// a cluster, small blobs that are written at the same time get the same partition instead. A blob that is too small for
+// an erasure code gets an SSD partition, if the ring has them and their devices have space.
 func (p *Pool) ChoosePartition(name []byte, size int64) blobref.Partition {
 	v, r := p.view.Load(), &p.run
-	if !v.shared || size > maxRunBlob {
+	_, classed := v.ring.SSDPartition(0)
+	inRun := v.shared && size <= maxRunBlob
+	if !inRun && (!classed || size >= blobref.MinCoded) {
 		return v.ring.PartitionOf(name)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if !r.measuring && time.Since(r.measured) > runTime {
+		r.measuring = true
+		p.background.Go(p.measureDevices) // a disk that hangs must not delay the writes to other disks
+	}
+	if !inRun {
+		return r.preferSSDs(v.ring, v.ring.PartitionOf(name))
+	}
 	if r.blobs >= runBlobs || r.bytes >= runBytes || time.Since(r.begun) > runTime {
-		if !r.measuring && time.Since(r.measured) > runTime {
-			r.measuring = true
-			p.background.Go(p.measureNear) // a disk that hangs must not delay the writes to other disks
-		}
-		r.partition, r.begun, r.blobs, r.bytes = partitionOn(v.ring, r.near), time.Now(), 0, 0
+		r.partition, r.begun, r.blobs, r.bytes = r.nearPartition(v.ring), time.Now(), 0, 0
 	}
 	r.blobs, r.bytes = r.blobs+1, r.bytes+size
 	return r.partition
 }
 
-func (p *Pool) measureNear() {
-	r, near := &p.run, nearDevices(p.Usage(), p.Local())
+func (p *Pool) measureDevices() {
+	r, usage := &p.run, p.Usage()
+	ssds := ssdsWithSpace(usage)
+	near := nearDevices(usage, p.Local())
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.near, r.measured, r.measuring = near, time.Now(), false
+	r.near, r.ssds, r.measured, r.measuring = near, ssds, time.Now(), false
+}
+
+// ssdsWithSpace returns the healthy SSDs of which a fifth is free, in ascending order. That space is left for rebuilds,
+// and for the metadata store, which is often on the same disk.
+func ssdsWithSpace(usage []DeviceUsage) (ids []blobref.DeviceID) {
+	for _, u := range usage {
+		if u.Device.Class == ring.SSD && u.Health == Healthy && u.Blob.Free >= u.Blob.Total/5 {
+			ids = append(ids, u.Device.ID)
+		}
+	}
+	return ids
+}
+
+// preferSSDs returns the SSD partition for a main partition if all its devices are SSDs with space, and otherwise the
+// main partition.
+func (r *run) preferSSDs(rg *ring.Ring, main blobref.Partition) blobref.Partition {
+	p, ok := rg.SSDPartition(main)
+	if !ok || slices.ContainsFunc(rg.Devices(p), func(id blobref.DeviceID) bool {
+		_, found := slices.BinarySearch(r.ssds, id)
+		return !found
+	}) {
+		return main
+	}
+	return p
 }
 
 // nearDevices returns the local devices that runs prefer, because a local replica needs no transfer. A device that has
@@ -63,12 +96,13 @@ func (p *Pool) measureNear() {
 func nearDevices(usage []DeviceUsage, local []blobref.DeviceID) (near []blobref.DeviceID) {
 	const tolerance, lag = 1.02, 16 << 20 // the metrics of other nodes are some seconds old
 	usage = slices.DeleteFunc(usage, func(u DeviceUsage) bool { return !u.Device.AcceptsData() || u.Health != Healthy })
-	var bytes, weight float64
+	var bytes, weight [ring.SSD + 1]float64 // by class
 	for _, u := range usage {
-		bytes, weight = bytes+float64(u.Blob.Live), weight+u.Device.Weight
+		bytes[u.Device.Class] += float64(u.Blob.Live)
+		weight[u.Device.Class] += u.Device.Weight
 	}
 	for _, u := range usage {
-		share := bytes * u.Device.Weight / weight
+		share := bytes[u.Device.Class] * u.Device.Weight / weight[u.Device.Class]
 		if slices.Contains(local, u.Device.ID) && float64(u.Blob.Live) <= share*tolerance+lag {
 			near = append(near, u.Device.ID)
 		}
@@ -76,11 +110,18 @@ func nearDevices(usage []DeviceUsage, local []blobref.DeviceID) (near []blobref.
 	return near
 }
 
-// partitionOn returns a random partition, if possible with a replica on one of the devices.
-func partitionOn(rg *ring.Ring, devices []blobref.DeviceID) (p blobref.Partition) {
+// nearPartition returns a random partition, if possible with a replica on one of the near devices. Once it has
+// found an SSD partition, it considers only those, so that a near HDD does not take blobs from the SSDs.
+func (r *run) nearPartition(rg *ring.Ring) (p blobref.Partition) {
+	onSSDs := false
 	for range 256 {
-		p = blobref.Partition(rand.N(rg.Partitions()))
-		if slices.ContainsFunc(devices, func(id blobref.DeviceID) bool { return rg.IsPrimary(p, id) }) {
+		main := blobref.Partition(rand.N(rg.MainPartitions()))
+		next := r.preferSSDs(rg, main)
+		if onSSDs && next == main {
+			continue
+		}
+		p, onSSDs = next, next != main
+		if slices.ContainsFunc(r.near, func(id blobref.DeviceID) bool { return rg.IsPrimary(p, id) }) {
 			break
 		}
 	}

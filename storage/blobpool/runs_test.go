@@ -2,6 +2,8 @@ package blobpool_test
 
 import (
 	"fmt"
+	"io"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -71,4 +73,67 @@ func TestSmallBlobsShareNearDevicesAndStayBalanced(t *testing.T) {
 			}
 		}
 	})
+}
+
+// sizedDevice has 1,000 bytes, of which live are used.
+type sizedDevice struct{ countedDevice }
+
+func (d sizedDevice) Usage() blob.Usage { return blob.Usage{Total: 1000, Free: 1000 - d.live.Load()} }
+
+func TestSmallBlobsGoToSSDsAndOverflowToHDDs(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			var live [7]atomic.Int64
+			b := testutil.MustGet(ring.New(ring.Config{Power: 6, Replicas: 3}))(t)
+			devices := make(map[blobref.DeviceID]blobpool.Device)
+			for i := range 6 { // 4 to 6 are SSDs
+				d := ring.Device{Node: fmt.Sprint(i % nodes), Weight: 1, Class: ring.Class(i / 3)}
+				id := testutil.MustGet(b.Add(d))(t)
+				devices[id] = sizedDevice{countedDevice{id: id, live: &live[id]}}
+			}
+			rg, _, err := b.Build(time.Now(), 1)
+			pool := testutil.MustGet(blobpool.New(blobpool.DefaultConfig(), testutil.MustGet(rg, err)(t), devices))(t)
+			defer pool.Close()
+			check := func(size int64, want ...blobref.DeviceID) {
+				t.Helper()
+				for n := range 50 {
+					time.Sleep(2 * time.Second)
+					got := slices.Sorted(slices.Values(rg.Devices(pool.ChoosePartition(fmt.Append(nil, n), size))))
+					if n > 0 && !slices.Equal(got, want) { // the first blob begins a measurement
+						t.Fatalf("%d nodes: a blob of %d bytes goes to %v, want %v", nodes, size, got, want)
+					}
+				}
+			}
+			check(20<<10, 4, 5, 6)
+			check(blobref.MinCoded-1, 4, 5, 6)
+			check(blobref.MinCoded, 1, 2, 3)
+			live[5].Store(801)
+			check(20<<10, 1, 2, 3)
+			check(100<<10, 1, 2, 3)
+			live[5].Store(700)
+			check(100<<10, 4, 5, 6)
+		})
+	}
+}
+
+// A rebuild reads the journal before it knows the ring.
+func TestBlobIsReadWithARingThatLacksItsPartition(t *testing.T) {
+	s := newSetup(t, 3, 3)
+	w := testutil.MustGet(s.pool.Create(t.Context(), 63, 1, nil))(t)
+	testutil.MustGet(w.Write([]byte("x")))(t)
+	testutil.Must(t, w.Commit(t.Context()))
+	b := testutil.MustGet(ring.New(ring.Config{Power: 2, Replicas: 1}))(t)
+	testutil.MustGet(b.Add(ring.Device{Weight: 1}))(t)
+	small, _, err := b.Build(time.Now(), 1)
+	devices := make(map[blobref.DeviceID]blobpool.Device)
+	for id, d := range s.disks {
+		devices[id] = blobpool.Local{Device: d.dev}
+	}
+	pool := testutil.MustGet(blobpool.New(blobpool.DefaultConfig(), testutil.MustGet(small, err)(t), devices))(t)
+	defer pool.Close()
+	r := testutil.MustGet(pool.Open(t.Context(), w.Ref()))(t)
+	defer r.Close()
+	if n, err := r.WriteRange(t.Context(), io.Discard, 0, 1); n != 1 {
+		t.Errorf("read %d bytes: %v", n, err)
+	}
 }

@@ -137,7 +137,7 @@ func (ds *Devices) ApplyConfig(ctx context.Context) error {
 		ds.cfg.Logger.Warn("--erasure-code applies only to a new region; to convert this one, run: aureole ring code "+
 			ds.cfg.Coding, "code", have)
 	}
-	if have := ds.Manager.Ring().Partitions(); ds.cfg.Partitions > 0 && ds.cfg.Partitions != have {
+	if have := ds.Manager.Ring().MainPartitions(); ds.cfg.Partitions > 0 && ds.cfg.Partitions != have {
 		ds.cfg.Logger.Warn("--partitions applies only to a new region, and is ignored", "partitions", have)
 	}
 	for _, full := range ds.full() {

@@ -32,7 +32,7 @@ func current() layout {
 		{8, "has usage, which every change must keep up to date", nothing},
 		{9, "may have suspended work, YAML 1.1 templates and zones that need a delegation", nothing},
 		{10, "may have volumes in Ceph, mirrors with bitmaps, and the mark of an unconfirmed copy", nothing},
-		{11, "may have blob files in the metadata store", nothing},
+		{11, "may have blob files in the metadata store, and device classes", nothing},
 	}}
 }
 

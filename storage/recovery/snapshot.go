@@ -185,6 +185,9 @@ func take(
 		}
 		s.Devices = append(s.Devices, SnapshotDevice{ID: uint16(d.ID), Path: path})
 	}
+	if pool.Ring().Partitions() != s.Partitions { // a backup would lack the blobs of the new partitions
+		return s, nil, errors.New("snapshot: the ring has just got its SSD partitions; try again")
+	}
 	s.Devices = append(s.Devices, others...) // last, because a backup reads the first replica
 	return s, remove, nil
 }

@@ -146,6 +146,15 @@ func (mc *machine) step(rng *rand.Rand, n int) string {
 		}
 	}
 	pick := active[rng.IntN(len(active))]
+	// Classes change as well, so that some blobs are in SSD partitions, and those move between the classes.
+	if n%3 == 1 {
+		mc.change(func(b *ring.Builder) (err error) {
+			for i, d := range active {
+				err = errors.Join(err, b.SetClass(d.ID, ring.Class(min(1, (i+n)%4))))
+			}
+			return err
+		})
+	}
 	op := rng.IntN(5)
 	if mc.m.Ring().Replicas() == 1 {
 		op = rng.IntN(3) // there is no second replica, so no device may fail

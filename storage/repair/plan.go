@@ -108,6 +108,10 @@ func (pl planner) plan(have blobpool.Locations) plan {
 	if p.tolerates < 0 {
 		return p
 	}
+	// Another node has written the blob with a newer ring, which has SSD partitions.
+	if int(ref.Partition) >= rg.Partitions() {
+		return p
+	}
 	all, code := blobpool.Placement(rg, ref), blobpool.CodeOf(rg, ref)
 	keep := all.Filter(pl.notFailed)
 	degraded := len(keep) < len(all) // until the failed devices return, or are replaced or removed

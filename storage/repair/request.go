@@ -107,7 +107,7 @@ func (m *Manager) refusal(c *deviceInventory, old *ring.Ring, p Proposal) string
 	})
 	weighted := slices.ContainsFunc(next.All(), func(d ring.Device) bool {
 		was, _ := old.Device(d.ID)
-		return was.Weight != d.Weight
+		return was.Weight != d.Weight || was.Class != d.Class
 	})
 	_, grows := c.conversion(next)
 	const noise = 1.02 // two rings for the same devices differ a little

@@ -150,7 +150,7 @@ func body(seed uint64, n int) []byte {
 
 func (mc *machine) put(data []byte) (blobref.Ref, error) {
 	pool := mc.m.Pool()
-	part := pool.PartitionOf(data[:min(len(data), 16)])
+	part := pool.ChoosePartition(data[:min(len(data), 16)], int64(len(data)))
 	w, err := pool.Create(mc.ctx, part, int64(len(data)), blobref.BackRef("owner of it"))
 	if err != nil {
 		return blobref.Ref{}, err

@@ -126,6 +126,9 @@ func checkDevice(d *Device) error {
 	if d.State > Failed {
 		return fmt.Errorf("%w: device %d: unknown state %d", ErrInvalid, d.ID, d.State)
 	}
+	if d.Class > SSD {
+		return fmt.Errorf("%w: device %d: unknown class %d", ErrInvalid, d.ID, d.Class)
+	}
 	if d.Absent && d.State != Failed {
 		return fmt.Errorf("%w: device %d: absent, but %v", ErrInvalid, d.ID, d.State)
 	}
@@ -286,51 +289,60 @@ func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
 // step computes one rebalancing step: it reassigns the replicas of failed and removed devices, improves dispersion, and
 // then balances the devices.
 func (b *Builder) step(now time.Time, seed uint64) (*Ring, *Plan) {
-	l := newLayout(1<<b.power, b.cfg.Replicas, b.devices, b.cfg.Overload, rand.New(rand.NewPCG(seed, b.version)),
-		b.counts())
+	next := &Ring{
+		version: b.version + 1, power: b.power, replicas: b.cfg.Replicas, salt: b.salt, overload: b.cfg.Overload,
+		window: b.cfg.Window, nextID: b.nextID, devices: slices.Clone(b.devices), coding: b.cfg.Coding, code: b.Code(),
+		paused: b.paused, classed: mixed(b.devices) || b.prev != nil && b.prev.classed,
+	}
 	// Move times are in Unix minutes, and 0 is reserved for "free to move".
 	nowMin := uint32(max(now.Unix()/60, 1))
-	moved := make([]uint32, l.parts)
-	if b.prev == nil {
-		l.fresh()
-	} else {
-		if !b.settled {
-			keepMoves(moved, b.prev.moved, nowMin, b.cfg.Window)
-		}
-		l.load(b.prev, moved)
-		for i, d := range b.devices {
-			l.reassign(int32(i), b.held[d.ID])
-		}
-		l.replaceGone()
-		l.disperse()
+	next.moved = make([]uint32, next.Partitions())
+	if b.prev != nil && !b.settled {
+		keepMoves(next.moved, b.prev.moved, nowMin, b.cfg.Window)
 	}
-	l.balance()
-
-	next := &Ring{
-		version: b.version + 1, power: b.power, replicas: b.cfg.Replicas, width: l.width, salt: b.salt,
-		overload: b.cfg.Overload, window: b.cfg.Window, nextID: b.nextID, devices: slices.Clone(b.devices),
-		table: l.ids(), moved: moved, coding: b.cfg.Coding, code: b.Code(), paused: b.paused,
+	rng, pending := rand.New(rand.NewPCG(seed, b.version)), 0
+	for _, c := range next.classes() {
+		l := next.layoutFor(c, b.prev, rng)
+		if b.prev == nil || l.first >= b.prev.Partitions() {
+			l.fresh()
+		} else {
+			l.load(b.prev, next.moved)
+			for i, d := range b.devices {
+				l.reassign(int32(i), b.held[d.ID])
+			}
+			l.replaceGone()
+			l.disperse()
+		}
+		l.balance()
+		next.width, next.table, pending = l.width, append(next.table, l.ids()...), pending+l.pending()
 	}
 	next.domains = newDomains(b.devices).holding(b.devices, next.code)
-	b.placeFragments(next, l.rng)
+	b.placeFragments(next, rng)
 	plan := newPlan(b.prev, next)
 	for _, m := range plan.Moves {
-		moved[m.Partition] = nowMin
+		next.moved[m.Partition] = nowMin
 	}
-	plan.Pending = l.pending() + next.pendingFragments()
+	plan.Pending = pending + next.pendingFragments()
 	return next, plan
 }
 
-// counts returns the number of replicas of each device in the previous ring, so that rounding can favor the current
-// placement.
-func (b *Builder) counts() map[blobref.DeviceID]int {
-	n := make(map[blobref.DeviceID]int)
-	if b.prev != nil {
-		for _, id := range b.prev.table {
-			n[id]++
+// layoutFor returns an empty layout for the partitions of a class, with the devices and settings of r. Rounding favors
+// the placement of prev, which may be nil.
+func (r *Ring) layoutFor(c Class, prev *Ring, rng *rand.Rand) *layout {
+	first, counts := int(c)*r.MainPartitions(), make(map[blobref.DeviceID]int)
+	for p := first; prev != nil && p < first+r.MainPartitions(); p++ {
+		for _, id := range prev.Devices(blobref.Partition(p)) {
+			counts[id]++
 		}
 	}
-	return n
+	overload := r.overload
+	if mixed(r.devices) {
+		// The weights within a class may be far more uneven than those of all devices, which must cost no dispersion.
+		overload = math.MaxFloat64
+	}
+	l := newLayout(r.MainPartitions(), r.replicas, forReplicas(r.devices, c, r.replicas), overload, rng, counts)
+	l.first = first
+	return l
 }
 
 // keepMoves copies the times of moves that are still within the window, and drops the others. A time in the future

@@ -95,10 +95,10 @@ func (r *Ring) Code() blobref.Code { return r.code }
 // failed device keeps its place while no other failure domain can take it. The caller must not modify the slice.
 func (r *Ring) FragmentDevices(p blobref.Partition) []blobref.DeviceID {
 	width := r.code.Width()
-	end := (int(p) + 1) * width
-	if end > len(r.fragments) {
+	if int(p) >= r.Partitions() {
 		return nil
 	}
+	end := (int(p)%r.MainPartitions() + 1) * width // an SSD partition shares the devices of its main partition
 	return r.fragments[end-width : end : end]
 }
 

@@ -16,6 +16,8 @@
 //     removed. Neither limit applies to a device that returns with the blobs of a partition; see [Builder.Return].
 //   - Fragments: a second table places the fragments of an erasure code. No failure domain has two fragments of a
 //     partition, and if there are several zones, no zone has more than the parity. Weights never override that.
+//   - Classes: with both SSDs and HDDs, there are further partitions on the SSDs, and the others avoid SSDs. That never
+//     costs a replica or a failure domain.
 //   - Determinism: the same ring, changes, time and seed give the same bytes.
 //
 // # How a step works

@@ -26,7 +26,8 @@ import (
 // A ring whose Coding is on has format 2, with four more bytes after the format: data and parity
 // of the code that was asked for, and of the code in use.
 //
-// A ring that is paused has pausedBit set in its format.
+// A ring that is paused has pausedBit set in its format. A ring with SSD partitions has classedBit set, and its table
+// and times include those partitions. The state of an SSD has ssdBit set.
 //
 // 2^16 partitions with 3 replicas take 98 KiB on 16 devices and 295 KiB on 4,096 devices, plus the names of the devices
 // and the times of moves.
@@ -35,6 +36,9 @@ const (
 	format      = 1
 	codedFormat = 2
 	pausedBit   = 0x80
+	classedBit  = 0x40
+	formatBits  = 0x3f
+	ssdBit      = 0x40
 )
 
 // ErrCorrupt means that the bytes are not a ring in a format that this binary knows.
@@ -53,6 +57,9 @@ func (r *Ring) Append(b []byte) []byte {
 	}
 	if r.paused {
 		b[start+len(magic)] |= pausedBit
+	}
+	if r.classed {
+		b[start+len(magic)] |= classedBit
 	}
 	b = binary.AppendUvarint(b, r.version)
 	b = binary.AppendUvarint(b, uint64(r.power))
@@ -77,6 +84,9 @@ func (r *Ring) Append(b []byte) []byte {
 			b = append(b, absentState)
 		} else {
 			b = append(b, byte(d.State))
+		}
+		if d.Class == SSD {
+			b[len(b)-1] |= ssdBit
 		}
 	}
 	times := moveTimes(r.moved)
@@ -134,7 +144,7 @@ func Decode(b []byte) (*Ring, error) {
 	if len(b) < len(magic)+1+4 || string(b[:len(magic)]) != magic {
 		return nil, fmt.Errorf("%w: not a ring", ErrCorrupt)
 	}
-	if f := b[len(magic)] &^ pausedBit; f != format && f != codedFormat {
+	if f := b[len(magic)] & formatBits; f != format && f != codedFormat {
 		return nil, fmt.Errorf("%w: format %d: this binary supports %d", ErrCorrupt, f, codedFormat)
 	}
 	body, sum := b[:len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
@@ -148,8 +158,8 @@ func decodeBody(b []byte) (*Ring, error) {
 	d := decoder{b: b}
 	r := new(Ring)
 	f := d.byte()
-	r.paused = f&pausedBit != 0
-	if f&^pausedBit == codedFormat {
+	r.paused, r.classed = f&pausedBit != 0, f&classedBit != 0
+	if f&formatBits == codedFormat {
 		r.coding = Coding{On: true, Code: blobref.Code{Data: d.byte(), Parity: d.byte()}}
 		r.code = blobref.Code{Data: d.byte(), Parity: d.byte()}
 	}
@@ -166,7 +176,11 @@ func decodeBody(b []byte) (*Ring, error) {
 		dev := Device{ID: blobref.DeviceID(d.uvarint(math.MaxUint16))}
 		dev.Zone, dev.Node, dev.Name, dev.Hint = d.string(), d.string(), d.string(), d.string()
 		dev.Weight = math.Float64frombits(d.fixed64())
-		if dev.State = State(d.byte()); dev.State == absentState {
+		state := d.byte()
+		if state&ssdBit != 0 {
+			dev.Class = SSD
+		}
+		if dev.State = State(state &^ ssdBit); dev.State == absentState {
 			dev.State, dev.Absent = Failed, true
 		}
 		r.devices = append(r.devices, dev)
@@ -189,12 +203,13 @@ func decodeBody(b []byte) (*Ring, error) {
 		return nil, d.err
 	}
 	tableBits, timeBits := indexBits(n), indexBits(len(times))
-	if want := (parts*(r.width+r.code.Width())*tableBits + parts*timeBits + 7) / 8; len(d.b) != want {
+	slots := parts*r.width + r.MainPartitions()*r.code.Width()
+	if want := (slots*tableBits + parts*timeBits + 7) / 8; len(d.b) != want {
 		return nil, fmt.Errorf("%w: table of %d bytes: want %d", ErrCorrupt, len(d.b), want)
 	}
 	br := bitReader{b: d.b}
 	var err error
-	if r.table, err = r.decodeTable(&br, r.width); err != nil {
+	if r.table, err = r.decodeTable(&br, parts, r.width); err != nil {
 		return nil, err
 	}
 	r.moved = make([]uint32, parts)
@@ -205,7 +220,7 @@ func decodeBody(b []byte) (*Ring, error) {
 		}
 		r.moved[i] = times[k]
 	}
-	if r.fragments, err = r.decodeTable(&br, r.code.Width()); err != nil {
+	if r.fragments, err = r.decodeTable(&br, r.MainPartitions(), r.code.Width()); err != nil {
 		return nil, err
 	}
 	r.domains = newDomains(r.devices).holding(r.devices, r.code)
@@ -213,8 +228,8 @@ func decodeBody(b []byte) (*Ring, error) {
 }
 
 // decodeTable reads width different devices for each partition.
-func (r *Ring) decodeTable(br *bitReader, width int) ([]blobref.DeviceID, error) {
-	table := make([]blobref.DeviceID, r.Partitions()*width)
+func (r *Ring) decodeTable(br *bitReader, parts, width int) ([]blobref.DeviceID, error) {
+	table := make([]blobref.DeviceID, parts*width)
 	for i := range table {
 		k := br.get(indexBits(len(r.devices)))
 		if int(k) >= len(r.devices) {

@@ -10,10 +10,11 @@ import (
 // fragmentLayout is a table of fragments under construction. Unlike in a layout, each slot has a meaning (the index of
 // the fragment), and the dispersion is a condition that no move may break. Devices are numbered by their index.
 type fragmentLayout struct {
-	ring  *Ring
-	width int
-	table []int
-	over  []float64 // by device: its number of slots minus its fair share
+	ring    *Ring
+	devices []Device // those of the ring, with their weights for fragments
+	width   int
+	table   []int
+	over    []float64 // by device: its number of slots minus its fair share
 	// by slot: the fragments have to be written anyway, so that another choice of the device costs nothing
 	empty []bool
 }
@@ -21,11 +22,13 @@ type fragmentLayout struct {
 // newFragmentLayout returns a layout for the code and the devices of next, keeping the assignments from prev that are
 // still valid. prev may be nil.
 func newFragmentLayout(prev, next *Ring) *fragmentLayout {
-	l := &fragmentLayout{ring: next, width: next.code.Width(), over: make([]float64, len(next.devices))}
-	l.table = slices.Repeat([]int{none}, next.Partitions()*l.width)
+	l := &fragmentLayout{
+		ring: next, devices: next.forFragments(), width: next.code.Width(), over: make([]float64, len(next.devices)),
+	}
+	l.table = slices.Repeat([]int{none}, next.MainPartitions()*l.width)
 	l.empty = make([]bool, len(l.table))
 	l.subtractShares()
-	for p := 0; prev != nil && p < next.Partitions(); p++ {
+	for p := 0; prev != nil && p < next.MainPartitions(); p++ {
 		for slot, d := range next.indexes(prev.FragmentDevices(blobref.Partition(p))) {
 			if slot < l.width && d != none && next.devices[d].AcceptsData() && l.fits(p, slot, d) {
 				l.set(p, slot, d)
@@ -47,7 +50,7 @@ func (l *fragmentLayout) subtractShares() {
 		}
 		return all[n]
 	}
-	for i, d := range r.devices {
+	for i, d := range l.devices {
 		if d.AcceptsData() {
 			zone := child(root, zones, r.domains.zone[i])
 			zone.weight += d.Weight
@@ -64,10 +67,10 @@ func (l *fragmentLayout) subtractShares() {
 			spread(share, zone.children, func(t *tier) (float64, float64, float64) { return t.weight, 0, 1 },
 				func(t *tier, share float64) { t.share = share })
 		})
-	for i, d := range r.devices {
+	for i, d := range l.devices {
 		t := domains[r.domains.of[i]]
 		if d.AcceptsData() {
-			l.over[i] -= float64(r.Partitions()) * t.share * d.Weight / t.weight
+			l.over[i] -= float64(r.MainPartitions()) * t.share * d.Weight / t.weight
 		}
 	}
 }
@@ -93,7 +96,7 @@ func (l *fragmentLayout) fill(p int, rng *rand.Rand, ok func(slot int, d *Device
 	for slot, old := range l.row(p) {
 		chosen, total := none, 0.0
 		for d := 0; old == none && d < len(l.over); d++ {
-			if ok(slot, &l.ring.devices[d]) && l.fits(p, slot, d) {
+			if ok(slot, &l.devices[d]) && l.fits(p, slot, d) {
 				// This is weighted reservoir sampling. A device at or above its share keeps a tiny chance.
 				chance := max(-l.over[d], 1e-3)
 				if total += chance; rng.Float64()*total <= chance {
@@ -111,7 +114,7 @@ func (l *fragmentLayout) fill(p int, rng *rand.Rand, ok func(slot int, d *Device
 // balance moves at most one slot of each partition from a device above its share to a device below, and returns the
 // number of moves. If onlyEmpty is set, it moves only empty slots, and otherwise only in partitions that have none.
 func (l *fragmentLayout) balance(onlyEmpty bool) (moves int) {
-	for p := range l.ring.Partitions() {
+	for p := range l.ring.MainPartitions() {
 		empty := l.empty[p*l.width : (p+1)*l.width]
 		if slices.Contains(empty, true) != onlyEmpty {
 			continue
@@ -148,7 +151,7 @@ func (l *fragmentLayout) complete(d int, occupied map[blobref.Partition]bool) {
 		}
 	}
 	// lacks is the number of occupied partitions that d may still take.
-	lacks := share*float64(len(occupied))/float64(l.ring.Partitions()) - has
+	lacks := share*float64(len(occupied))/float64(l.ring.MainPartitions()) - has
 	for _, withData := range []bool{true, false} {
 		for i, holder := range l.table {
 			p, slot := i/l.width, i%l.width
@@ -174,7 +177,7 @@ func (b *Builder) placeFragments(next *Ring, rng *rand.Rand) {
 	for d := range next.devices {
 		for _, h := range b.held[next.devices[d].ID] {
 			p, slot := int(h.Partition), int(h.Fragment.Index)
-			if h.Fragment.Code == next.code && p < next.Partitions() && l.over[d] < 0 && l.fits(p, slot, d) {
+			if h.Fragment.Code == next.code && p < next.MainPartitions() && l.over[d] < 0 && l.fits(p, slot, d) {
 				l.set(p, slot, d)
 			}
 		}
@@ -184,7 +187,7 @@ func (b *Builder) placeFragments(next *Ring, rng *rand.Rand) {
 			l.complete(d, b.occupied)
 		}
 	}
-	for p := range next.Partitions() {
+	for p := range next.MainPartitions() {
 		row := l.row(p)
 		if !same { // the same devices as far as possible, because readers look there first
 			rng.Shuffle(len(row), func(i, j int) { row[i], row[j] = row[j], row[i] })
@@ -198,7 +201,7 @@ func (b *Builder) placeFragments(next *Ring, rng *rand.Rand) {
 	for l.balance(true) > 0 {
 	}
 	l.balance(false)
-	for p := range blobref.Partition(next.Partitions()) {
+	for p := range blobref.Partition(next.MainPartitions()) {
 		if same { // only then can slots be left for failed devices
 			was := b.prev.FragmentDevices(p)
 			l.fill(int(p), rng, func(slot int, d *Device) bool { return d.counts() && d.ID == was[slot] })

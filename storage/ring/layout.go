@@ -15,6 +15,7 @@ const none = -1
 // the targets set: 0 is the best dispersion. No phase ever makes the penalty of a partition worse by a move.
 type layout struct {
 	parts, width int
+	first        int // the ring's number of the partition that is 0 here
 	devices      []Device
 	leaf         []*tier
 	zone, node   []*tier
@@ -193,9 +194,9 @@ func (l *layout) load(prev *Ring, moved []uint32) {
 	}
 	kept := make([]int32, 0, MaxReplicas)
 	for p := range l.parts {
-		l.frozen[p] = moved[p] != 0
+		l.frozen[p] = moved[l.first+p] != 0
 		kept = kept[:0]
-		for _, id := range prev.Devices(blobref.Partition(p)) {
+		for _, id := range prev.Devices(blobref.Partition(l.first + p)) {
 			d, ok := index[id]
 			if !ok {
 				d = none
@@ -268,11 +269,11 @@ func slotOf(row []int32, d int32) int {
 // apply, because few blobs move.
 func (l *layout) reassign(d int32, held []Held) {
 	for _, h := range held {
-		p := h.Partition
-		if !h.Fragment.IsZero() || l.over(d) >= 0 || int(p) >= l.parts || has(l.row(int(p)), d) {
+		p := int(h.Partition) - l.first
+		if !h.Fragment.IsZero() || l.over(d) >= 0 || p < 0 || p >= l.parts || has(l.row(p), d) {
 			continue
 		}
-		row := l.row(int(p))
+		row := l.row(p)
 		l.selectPartition(row)
 		slot := slotOf(row, none)
 		if slot >= 0 && l.delta(none, d) > 0 {

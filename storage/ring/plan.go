@@ -26,10 +26,11 @@ func newPlan(prev, next *Ring) *Plan {
 	if prev == nil {
 		return plan
 	}
-	for p := range next.Partitions() {
+	for p := range prev.Partitions() { // new partitions are empty
 		p := blobref.Partition(p)
 		for slot, id := range next.FragmentDevices(p) {
-			if was := prev.FragmentDevices(p); prev.code == next.code && was[slot] != id {
+			if was := prev.FragmentDevices(p); prev.code == next.code && was[slot] != id &&
+				int(p) < next.MainPartitions() {
 				plan.FragmentMoves = append(plan.FragmentMoves, Move{p, was[slot], id})
 			}
 		}
@@ -107,33 +108,39 @@ type Report struct {
 
 // Report measures the ring.
 func (r *Ring) Report() Report {
-	b := r.Edit()
-	l := newLayout(r.Partitions(), r.replicas, b.devices, r.overload, nil, b.counts())
-	// Move times of zero leave no partition frozen.
-	l.load(r, make([]uint32, r.Partitions()))
-	rep := Report{Zones: r.replicas, Nodes: r.replicas}
-	for i, d := range r.devices {
-		dr := DeviceReport{Device: d, Replicas: l.leaf[i].current, Target: l.leaf[i].target}
-		dr.Share = l.leaf[i].weighted * float64(l.parts)
-		if dr.Share > 0 {
+	rep := Report{Zones: r.replicas, Nodes: r.replicas, Misplaced: r.pendingFragments()}
+	for _, d := range r.devices {
+		rep.Devices = append(rep.Devices, DeviceReport{Device: d})
+	}
+	crowded := 0
+	for _, c := range r.classes() {
+		l := r.layoutFor(c, r, nil)
+		// Move times of zero leave no partition frozen.
+		l.load(r, make([]uint32, r.Partitions()))
+		for i, leaf := range l.leaf {
+			dr := &rep.Devices[i]
+			dr.Replicas, dr.Target = dr.Replicas+leaf.current, dr.Target+leaf.target
+			dr.Share += leaf.weighted * float64(l.parts)
+		}
+		for p := range l.parts {
+			row := l.row(p)
+			l.selectPartition(row)
+			if l.penalty() > 0 {
+				crowded++
+			}
+			rep.Zones = min(rep.Zones, positive(l.inZone))
+			rep.Nodes = min(rep.Nodes, positive(l.inNode))
+			l.deselectPartition(row)
+		}
+		rep.Misplaced += l.pending()
+	}
+	for i := range rep.Devices {
+		if dr := &rep.Devices[i]; dr.Share > 0 {
 			dr.Off = 100 * (float64(dr.Replicas) - dr.Share) / dr.Share
 			rep.Balance = max(rep.Balance, math.Abs(dr.Off))
 		}
-		rep.Devices = append(rep.Devices, dr)
 	}
-	crowded := 0
-	for p := range l.parts {
-		row := l.row(p)
-		l.selectPartition(row)
-		if l.penalty() > 0 {
-			crowded++
-		}
-		rep.Zones = min(rep.Zones, positive(l.inZone))
-		rep.Nodes = min(rep.Nodes, positive(l.inNode))
-		l.deselectPartition(row)
-	}
-	rep.Dispersion = 100 * float64(crowded) / float64(l.parts)
-	rep.Misplaced = l.pending() + r.pendingFragments()
+	rep.Dispersion = 100 * float64(crowded) / float64(r.Partitions())
 	return rep
 }
 

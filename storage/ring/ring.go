@@ -59,6 +59,7 @@ type Device struct {
 	Hint   string           // path at which the node finds the device
 	Weight float64          // share of the data it should hold, relative to the others; usually its size in GiB
 	State  State
+	Class  Class
 	// Absent is set for a failed device that has only stopped responding, and is to become active again when it is
 	// back.
 	Absent bool
@@ -81,11 +82,12 @@ type Ring struct {
 	table    []blobref.DeviceID // partition p: table[p*width : (p+1)*width]
 	moved    []uint32           // minute (Unix time / 60) of the partition's last move, 0 = free to move
 
-	paused bool
+	paused  bool
+	classed bool // the ring has SSD partitions; see classes.go
 
 	coding    Coding
 	code      blobref.Code
-	fragments []blobref.DeviceID // like table, with code.Width() devices for each partition
+	fragments []blobref.DeviceID // like table, with code.Width() devices for each main partition
 	domains   domains            // derived from devices
 }
 
@@ -96,8 +98,8 @@ func (r *Ring) Version() uint64 { return r.version }
 // follow the ring.
 func (r *Ring) Paused() bool { return r.paused }
 
-// Partitions returns the number of partitions, 2^P.
-func (r *Ring) Partitions() int { return 1 << r.power }
+// Partitions returns the number of partitions: 2^P, or twice as many with SSD partitions. It never falls.
+func (r *Ring) Partitions() int { return len(r.classes()) << r.power }
 
 // Replicas returns the configured number of replicas R, which may exceed the number of devices.
 func (r *Ring) Replicas() int { return r.replicas }
@@ -130,8 +132,8 @@ func (r *Ring) find(id blobref.DeviceID) (int, bool) {
 	})
 }
 
-// PartitionOf returns the partition for the hash of the parts of a name. Their order and boundaries matter: ("ab", "c")
-// differs from ("a", "bc").
+// PartitionOf returns the main partition for the hash of the parts of a name. Their order and boundaries matter:
+// ("ab", "c") differs from ("a", "bc").
 func (r *Ring) PartitionOf(parts ...[]byte) blobref.Partition {
 	h := r.salt
 	for _, p := range parts {

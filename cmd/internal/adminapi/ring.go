@@ -42,6 +42,7 @@ type Device struct {
 	Path       string  `json:"path"`
 	Zone       string  `json:"zone,omitempty"`
 	Weight     float64 `json:"weight"`
+	Class      string  `json:"class"`  // hdd or ssd
 	State      string  `json:"state"`  // active, draining, failed
 	Health     string  `json:"health"` // healthy, full, suspect, broken, missing
 	Partitions int     `json:"partitions"`
@@ -67,10 +68,11 @@ type NewDevice struct {
 
 // Change is a ring change.
 type Change struct {
-	// add, drain, fail, activate, weight, remove, code, replicas, pause or resume; "" plans the pending steps
+	// add, drain, fail, activate, weight, class, remove, code, replicas, pause or resume; "" plans the pending steps
 	Verb   string     `json:"verb"`
 	ID     uint16     `json:"id,omitempty"`
 	Weight float64    `json:"weight,omitempty"` // for the verb weight
+	Class  string     `json:"class,omitempty"`  // for the verb class: hdd or ssd
 	Code   string     `json:"code,omitempty"`   // for the verb code: auto, off, or DATA+PARITY
 	Device *NewDevice `json:"device,omitempty"`
 
@@ -128,7 +130,7 @@ func device(u blobpool.DeviceUsage, rep ring.DeviceReport) Device {
 		ID: uint16(u.Device.ID), Path: u.Device.Hint, Zone: u.Device.Zone, Weight: u.Device.Weight,
 		State: u.Device.State.String(), Health: u.Health.String(), Partitions: rep.Replicas, Off: rep.Off,
 		Blobs: u.Blob.Blobs, Bytes: u.Blob.Live, DiskBytes: u.Blob.Disk, Space: u.Space(),
-		Verified: u.Blob.Verified.UTC().Truncate(time.Second),
+		Verified: u.Blob.Verified.UTC().Truncate(time.Second), Class: u.Device.Class.String(),
 	}
 	if !u.Attached {
 		d.Health = missing
@@ -225,16 +227,16 @@ func (h *handler) changeDevice(r *http.Request) (any, error) {
 	}
 	c := Change{Verb: r.PathValue("verb"), ID: id}
 	switch c.Verb {
-	case "weight":
+	case "weight", "class":
 		var body Change
 		if err := readJSON(r, &body); err != nil {
 			return nil, err
 		}
-		c.Weight = body.Weight
+		c.Weight, c.Class = body.Weight, body.Class
 	case "drain", "fail", "activate":
 	default:
-		return nil, errs.New(errs.NotFound, "", "the device action must be drain, fail, activate or weight, not %q",
-			errs.Clip(c.Verb))
+		return nil, errs.New(errs.NotFound, "",
+			"the device action must be drain, fail, activate, weight or class, not %q", errs.Clip(c.Verb))
 	}
 	return h.applyChange(r.Context(), c)
 }
@@ -357,6 +359,12 @@ func change(c Change, d ring.Device) func(*ring.Builder) error {
 			return b.Activate(id)
 		case "weight":
 			return b.SetWeight(id, c.Weight)
+		case "class":
+			class, err := ring.ParseClass(c.Class)
+			if err != nil {
+				return err
+			}
+			return b.SetClass(id, class)
 		case "remove":
 			return b.Remove(id)
 		case "replicas":

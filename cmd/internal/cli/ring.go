@@ -64,7 +64,7 @@ whether there is enough space. A change that does not fit is rejected.`,
 		p.ringMovement(f, "pause", "Pause rebalancing, for example to add several nodes or disks; repair continues",
 			"rebalancing is paused until you run aureole ring resume"),
 		p.ringMovement(f, "resume", "Resume rebalancing", "rebalancing has resumed; aureole ring shows the progress"),
-		p.ringWeight(f), p.ringCode(f), p.ringPlan(f))
+		p.ringWeight(f), p.ringClass(f), p.ringCode(f), p.ringPlan(f))
 	return c
 }
 
@@ -145,6 +145,24 @@ func (p *program) ringWeight(f *ringFlags) *cobra.Command {
 		}}
 }
 
+func (p *program) ringClass(f *ringFlags) *cobra.Command {
+	return &cobra.Command{
+		Use: "class ID hdd|ssd", Short: "Mark a device as an SSD or an HDD", Args: args(2, "ID hdd|ssd"),
+		Long: `Mark a device as an SSD or an HDD. Devices are HDDs by default.
+
+With devices of both classes, new objects below 512 KiB go to the SSDs, and all others to the HDDs. Small
+objects overflow to the HDDs when the SSDs are 80 % full. A class is used alone only where its devices give
+the same redundancy as all devices.`,
+		RunE: func(c *cobra.Command, a []string) error {
+			id, err := deviceID(a[0])
+			if err != nil {
+				return err
+			}
+			return p.changeDevice(c, f, adminapi.Change{Verb: "class", ID: id, Class: a[1]}, "has class "+a[1])
+		},
+	}
+}
+
 func (p *program) changeDevice(c *cobra.Command, f *ringFlags, ch adminapi.Change, done string) error {
 	return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
 		d, err := cl.ChangeDevice(ctx, ch)
@@ -157,7 +175,8 @@ func (p *program) changeDevice(c *cobra.Command, f *ringFlags, ch adminapi.Chang
 
 func (p *program) ringPlan(f *ringFlags) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "plan [add DIR | weight ID WEIGHT | drain|fail|activate|remove ID | code CODE | replicas N]",
+		Use: "plan [add DIR | weight ID WEIGHT | class ID CLASS | drain|fail|activate|remove ID | code CODE | " +
+			"replicas N]",
 		Short: "Preview the data movement for a change, or show the rebalancing in progress",
 	}
 	f.defineDevice(c)
@@ -189,9 +208,14 @@ func change(a []string, device *adminapi.NewDevice) (ch adminapi.Change, err err
 	if len(a) == 3 && a[0] == "weight" {
 		return weightChange(a[1], a[2])
 	}
+	if len(a) == 3 && a[0] == "class" {
+		ch.Verb, ch.Class = a[0], a[2]
+		ch.ID, err = deviceID(a[1])
+		return ch, err
+	}
 	if len(a) != 2 {
-		return ch, fmt.Errorf("%w: aureole ring plan [add DIR | weight ID WEIGHT | drain ID | fail ID | "+
-			"activate ID | remove ID | code CODE | replicas N]", errUsage)
+		return ch, fmt.Errorf("%w: aureole ring plan [add DIR | weight ID WEIGHT | class ID CLASS | drain ID | "+
+			"fail ID | activate ID | remove ID | code CODE | replicas N]", errUsage)
 	}
 	ch.Verb = a[0]
 	switch a[0] {
@@ -274,15 +298,15 @@ func printRing(w io.Writer, r adminapi.Ring) error {
 	}
 	fmt.Fprintf(w, "pending: %d partitions to move, %s to create or remove\n\n", r.PendingMoves, replicas)
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "ID\tSTATE\tHEALTH\tZONE\tWEIGHT\tPARTITIONS\tOFF\tBLOBS\tUSED\tRECLAIMABLE\tFREE\tPATH")
+	fmt.Fprintln(t, "ID\tSTATE\tHEALTH\tZONE\tWEIGHT\tPARTITIONS\tOFF\tBLOBS\tUSED\tRECLAIMABLE\tFREE\tCLASS\tPATH")
 	for _, d := range r.Devices {
 		state := d.State
 		if d.Removable {
 			state += ", removable"
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%.4g\t%d\t%+.2f %%\t%d\t%s\t%s\t%s\t%s\n",
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%.4g\t%d\t%+.2f %%\t%d\t%s\t%s\t%s\t%s\t%s\n",
 			d.ID, state, d.Health, d.Zone, d.Weight, d.Partitions, d.Off, d.Blobs, bytesText(d.Used),
-			bytesText(d.Reclaimable), bytesText(d.Free), d.Path)
+			bytesText(d.Reclaimable), bytesText(d.Free), d.Class, d.Path)
 	}
 	return t.Flush()
 }
