@@ -60,7 +60,8 @@ func TestGetFilteredFailsOnlyForKeysOfABadTable(t *testing.T) {
 		db.Set(again, []byte("new"), nil)))
 	disk.On()
 	defer disk.Off()
-	if _, _, err := pebbledb.NewCache(new(pebble.Options), 1<<20, 0).GetFiltered(db, lost); err == nil || errors.Is(err, pebble.ErrNotFound) {
+	cache := pebbledb.NewCache(new(pebble.Options), 1<<20, 0)
+	if _, _, err := cache.GetFiltered(db, lost); err == nil || errors.Is(err, pebble.ErrNotFound) {
 		t.Errorf("a key of the table: %v", err)
 	}
 	value, closer, err := pebbledb.NewCache(new(pebble.Options), 1<<20, 0).GetFiltered(db, again)

@@ -81,7 +81,8 @@ func (r *rewrites) garbageRatio() float64 {
 
 // ResumeRewrites ends the pause after a failed rewrite, if that is due. The owner of db must call it regularly.
 func (g *Guard) ResumeRewrites(db *pebble.DB) {
-	if at := g.rewrites.resumeAt.Load(); at != 0 && at <= time.Now().Unix() && g.rewrites.resumeAt.CompareAndSwap(at, 0) {
+	r := &g.rewrites
+	if at := r.resumeAt.Load(); at != 0 && at <= time.Now().Unix() && r.resumeAt.CompareAndSwap(at, 0) {
 		g.lookForRewrites(db)
 	}
 }

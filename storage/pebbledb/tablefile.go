@@ -10,8 +10,8 @@ import (
 // tableBuffer is the size of the writes to a table.
 const tableBuffer = 256 << 10
 
-// tableFile buffers the writes to a new sstable or blob file. Pebble writes each block separately, and large writes cost the kernel
-// much less per byte.
+// tableFile buffers the writes to a new sstable or blob file. Pebble writes each block separately, and large
+// writes cost the kernel much less per byte.
 type tableFile struct {
 	vfs.File
 	w *bufio.Writer

@@ -17,7 +17,7 @@ type Config struct {
 	ReplicateRate     int64         // rate limit of the node, in bytes of whole blobs
 	BusyShare         int           // percent of the time in which a node repairs while clients use the cluster
 	ReplicateParallel int           // blobs copied concurrently, so that they share syncs
-	ListPage          int64         // about so many replicas and fragments of a partition are listed at a time; 0 is all
+	ListPage          int64         // replicas and fragments of a partition that are listed at a time; 0 is all
 
 	AuditInterval time.Duration
 	AuditRate     int64 // scrub rate limit per device; also limits the orphan search, where each blob counts as 64 KiB

@@ -117,7 +117,7 @@ func checkClassedRing(t *testing.T, r *ring.Ring, partitionsBefore int) {
 			domains[r.Domain(id)] = true
 		}
 		if len(domains) != r.Code().Width() {
-			t.Fatalf("the fragments of partition %d are in %d failure domains with the code %v", p, len(domains), r.Code())
+			t.Fatalf("partition %d has fragments in %d domains with the code %v", p, len(domains), r.Code())
 		}
 	}
 	encoded := r.Append(nil)

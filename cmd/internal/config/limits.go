@@ -39,8 +39,8 @@ type Limits struct {
 	Connections, Uploads    int
 	UnauthenticatedBytes    int64 // bytes for requests of unauthenticated clients
 
-	// The block cache of the metadata store grows with its rows, from StoreCache to at most MaxStoreCache bytes. That of
-	// each device's index grows to at most MaxDeviceCache bytes.
+	// The block cache of the metadata store grows with its rows, from StoreCache to at most MaxStoreCache bytes. That
+	// of each device's index grows to at most MaxDeviceCache bytes.
 	StoreCache, MaxStoreCache, MaxDeviceCache int64
 }
 

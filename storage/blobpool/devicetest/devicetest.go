@@ -149,7 +149,8 @@ func testList(f *fixture) {
 		var got []blobref.Ref
 		for i := range count {
 			s := blob.Slice{Partition: refs[1].Partition, Index: i, Count: count}
-			f.want("EachOf", f.dev.EachOf(f.ctx, s, func(in blob.Info) error { got = append(got, in.Ref); return nil }), nil)
+			err := f.dev.EachOf(f.ctx, s, func(in blob.Info) error { got = append(got, in.Ref); return nil })
+			f.want("EachOf", err, nil)
 		}
 		if !slices.Equal(got, refs[1:2]) {
 			f.Errorf("the %d slices of a partition have %v, want %v", count, got, refs[1:2])

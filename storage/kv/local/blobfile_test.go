@@ -199,7 +199,7 @@ func TestFailedRewriteLosesNothing(t *testing.T) {
 				_, _ = st.Compact(t.Context())
 				time.Sleep(2 * time.Minute)
 				// Only errors with a known result let the store continue.
-				if fails := kind == errorfs.OpFileSyncData || kind == errorfs.OpFileWrite && cause == syscall.EIO; fails {
+				if kind == errorfs.OpFileSyncData || kind == errorfs.OpFileWrite && cause == syscall.EIO {
 					if !errors.Is(st.Err(), cause) {
 						t.Errorf("after %v in operation %d, the error of the store is %v", cause, kind, st.Err())
 					}

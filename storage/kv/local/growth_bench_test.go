@@ -93,9 +93,9 @@ func newFileBytes(b *testing.B, st *local.Store, seen map[string]bool) (size int
 	return size
 }
 
-// BenchmarkSmallObjects puts the rows of objects of 12 KiB with random keys into one shard. It reports the bytes written
-// for each of their bytes, and the size of an incremental backup relative to a fifth more objects. Then it reads
-// objects, deletes nine of ten, and reports which part of the space is still in use.
+// BenchmarkSmallObjects puts the rows of objects of 12 KiB with random keys into one shard. It reports the bytes
+// written for each of their bytes, and the size of an incremental backup relative to a fifth more objects. Then it
+// reads objects, deletes nine of ten, and reports which part of the space is still in use.
 func BenchmarkSmallObjects(b *testing.B) {
 	const size, perCommit = 12 << 10, 16
 	noise, n := random(1<<20), *growthObjects

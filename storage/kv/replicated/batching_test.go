@@ -57,8 +57,8 @@ func TestConcurrentCommitsShareSyncs(t *testing.T) {
 	})
 }
 
-// checkColdRows commits batches whose conditions name rows that are in no cache, while the first read of a block takes a
-// millisecond. It returns how long that has taken, and the most reads that one node had at a time.
+// checkColdRows commits batches whose conditions name rows that are in no cache, while the first read of a block takes
+// a millisecond. It returns how long that has taken, and the most reads that one node had at a time.
 func checkColdRows(t testing.TB) (took time.Duration, parallel int64) {
 	var slow atomic.Bool
 	var reading, most atomic.Int64

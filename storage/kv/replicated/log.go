@@ -28,7 +28,7 @@ const (
 	// so many in memory for each follower that catches up, whatever their size.
 	entriesPerSync = 512
 
-	// Cache limits: the entries of the last two syncs are kept in memory, and at least minCached, unless they are large.
+	// Cache limits: the entries of the last two syncs are kept, and at least minCached, unless they are large.
 	cachedEntries = 2 * entriesPerSync
 	minCached     = 64
 	cachedLen     = 24 << 10

@@ -11,8 +11,8 @@ import (
 )
 
 // A replica checks the conditions of one entry after the other, and only the proposing node has their rows in its
-// caches. Once the rows exceed the memory, each commit of a shard would wait for its own read from the disk. So the rows
-// are read in parallel while the entries are being stored. The results are dropped; only the caches keep them.
+// caches. Once the rows exceed the memory, each commit of a shard would wait for its own read from the disk. So the
+// rows are read in parallel while the entries are being stored. The results are dropped; only the caches keep them.
 const (
 	prefetchedEntries = 8                     // fewer entries are not worth it
 	maxPrefetches     = 4                     // for a shard at a time

@@ -18,10 +18,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// flip stops a node, and changes a byte in the largest table of its "state" or its "log".
+// flip stops a node, and changes a byte in the largest table or blob file of its "state" or its "log".
 func (c *cluster) flip(id, part string) {
 	m, disk := c.testNode(id), c.disks[id]
 	testutil.MustGet(map[string]*local.Store{"state": m.cfg.State, "log": m.cfg.Log}[part].Compact(c.t.Context()))(c.t)
@@ -33,7 +34,7 @@ func (c *cluster) flip(id, part string) {
 	var largest string
 	var data []byte
 	for _, name := range testutil.MustGet(disk.List(id + "/" + part))(c.t) {
-		if name = id + "/" + part + "/" + name; strings.HasSuffix(name, ".sst") {
+		if name = id + "/" + part + "/" + name; pebbledb.Immutable(name) {
 			f := testutil.MustGet(disk.Open(name))(c.t)
 			if p := testutil.MustGet(io.ReadAll(f))(c.t); len(p) > len(data) {
 				largest, data = name, p
