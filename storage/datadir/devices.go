@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"math/bits"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,12 +43,15 @@ type DevicesConfig struct {
 	DataDirs   []string      // directories that must be devices; none on a compute-only node
 	Replicas   int           // 0 keeps the number that the ring has, or DefaultReplicas for a new ring
 	Coding     string        // for a new ring; see ring.ParseCoding. Empty is "auto", or "off" if Replicas is set.
+	Partitions int           // for a new ring: a power of two, or 0 for the default
 	Zone       string        // failure domain of new devices
 	Joined     bool          // the server has joined a cluster that another server founded
 	OpenFiles  int           // per device
 	MaxUploads int           // limit on concurrent uploads, and also on concurrent fragment writes
 	Timeout    time.Duration // timeout of a call to a disk
 	Logger     *slog.Logger
+
+	MaxIndexCache int64 // per device; see blob.Options
 
 	// Remote returns the device of another node, or nil for a device of this node.
 	Remote func(ring.Device) blobpool.Remote
@@ -88,6 +92,9 @@ func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, 
 	}
 	c.Ring.Replicas, c.Pool.Logger = cmp.Or(cfg.Replicas, DefaultReplicas), cfg.Logger.With("part", "blobs")
 	c.Pool.MaxFragments = cfg.MaxUploads
+	if cfg.Partitions > 0 {
+		c.Ring.Power = bits.Len(uint(cfg.Partitions)) - 1
+	}
 	c.Ring.Coding.On = cfg.Replicas == 0
 	if cfg.Coding != "" {
 		if c.Ring.Coding, err = ring.ParseCoding(cfg.Coding); err != nil {
@@ -129,6 +136,9 @@ func (ds *Devices) ApplyConfig(ctx context.Context) error {
 		// A restart with an old setting must not convert all data.
 		ds.cfg.Logger.Warn("--erasure-code applies only to a new region; to convert this one, run: aureole ring code "+
 			ds.cfg.Coding, "code", have)
+	}
+	if have := ds.Manager.Ring().MainPartitions(); ds.cfg.Partitions > 0 && ds.cfg.Partitions != have {
+		ds.cfg.Logger.Warn("--partitions applies only to a new region, and is ignored", "partitions", have)
 	}
 	for _, full := range ds.full() {
 		ds.cfg.Logger.Warn(full)
@@ -264,7 +274,7 @@ func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.De
 	_, was := os.Stat(dir)
 	dev, err := blobpool.OpenLocal(ctx, blob.Options{
 		Dir: dir, Device: d.ID, OpenFiles: ds.cfg.OpenFiles, Logger: ds.cfg.Logger.With("part", "blob"),
-		Timeout: ds.cfg.Timeout,
+		Timeout: ds.cfg.Timeout, MaxIndexCache: ds.cfg.MaxIndexCache,
 	})
 	if err != nil && !errors.Is(err, blob.ErrHung) && mayCreate && errors.Is(was, fs.ErrNotExist) {
 		// The device could not be created. Leave the directory as it was, for another try.

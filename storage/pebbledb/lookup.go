@@ -6,12 +6,26 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// GetFiltered returns what db.Get does, and is meant for keys that probably do not exist. In a large database it is
-// three times as fast for an absent key, and up to a quarter slower for a key that exists.
-//
-// DB.Get (v2.1.7) ignores the Bloom filters of the last level, which has most of the data. So it reads a block of rows
-// for each new key, mostly from outside the cache. Only an iterator can be told to use those filters.
-func GetFiltered(db *pebble.DB, key []byte) ([]byte, io.Closer, error) {
+// Reader is a database or a snapshot.
+type Reader interface {
+	Get(key []byte) ([]byte, io.Closer, error)
+}
+
+// Get is r.Get for a database with blob files. If a value cannot be read from its blob file, Pebble v2.1.7 returns an
+// empty value without an error; only the closer has the error.
+func Get(r Reader, key []byte) ([]byte, io.Closer, error) {
+	value, closer, err := r.Get(key)
+	if err != nil || len(value) > 0 {
+		return value, closer, err
+	}
+	if err := closer.Close(); err != nil {
+		return nil, nil, err
+	}
+	return nil, io.NopCloser(nil), nil
+}
+
+// getFiltered is Get with the Bloom filters of all levels.
+func getFiltered(db *pebble.DB, key []byte) ([]byte, io.Closer, error) {
 	next := append(key[:len(key):len(key)], 0)
 	it, err := db.NewIter(&pebble.IterOptions{UseL6Filters: true, LowerBound: key, UpperBound: next})
 	if err != nil {
@@ -23,7 +37,7 @@ func GetFiltered(db *pebble.DB, key []byte) ([]byte, io.Closer, error) {
 		}
 	}
 	if it.Close() != nil { // also the error of the seek or the value
-		return db.Get(key) // Get stops at the newest version, so it may not need the table that failed
+		return Get(db, key) // Get stops at the newest version, so it may not need the table that failed
 	}
 	return nil, nil, pebble.ErrNotFound
 }

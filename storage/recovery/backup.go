@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/aureole-cloud/aureole/storage/backup"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
@@ -115,13 +114,13 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 	return w.Finish(lacking)
 }
 
-// checkFile returns an error if a table of the metadata store is damaged. A backup with a damaged table would be
-// useless.
+// checkFile returns an error if a table or blob file of the metadata store is damaged. A backup with a damaged file
+// would be useless.
 func checkFile(ctx context.Context, path string) error {
-	if !strings.HasSuffix(path, ".sst") {
+	if !pebbledb.Immutable(path) {
 		return nil // opening the copy verifies the metadata store's logs and manifest
 	}
-	return pebbledb.CheckTable(ctx, path)
+	return pebbledb.CheckFile(ctx, nil, path)
 }
 
 // missing lists the objects whose data is not in a backup.

@@ -74,6 +74,7 @@ func newMachineAt(t testing.TB, root string, devices, replicas int) *machine {
 	}
 	mc.rcfg = repair.DefaultConfig()
 	mc.rcfg.AuditRate, mc.rcfg.CompactRate = 0, 0
+	mc.rcfg.ListPage = 4 // so that all tests list partitions in several pages
 	mc.rcfg.CollectInterval = 10 * time.Millisecond
 	mc.start()
 	t.Cleanup(func() {
@@ -149,7 +150,7 @@ func body(seed uint64, n int) []byte {
 
 func (mc *machine) put(data []byte) (blobref.Ref, error) {
 	pool := mc.m.Pool()
-	part := pool.PartitionOf(data[:min(len(data), 16)])
+	part := pool.ChoosePartition(data[:min(len(data), 16)], int64(len(data)))
 	w, err := pool.Create(mc.ctx, part, int64(len(data)), blobref.BackRef("owner of it"))
 	if err != nil {
 		return blobref.Ref{}, err

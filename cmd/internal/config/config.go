@@ -58,6 +58,7 @@ type Config struct {
 	TrustedProxies  []string // address ranges of proxies whose X-Forwarded-For and X-Forwarded-Proto are believed
 
 	Replicas       int      // replicas of each large object; 0 means min(3, devices)
+	Partitions     int      // partitions of a new region's ring; 0 is the default
 	ErasureCode    string   // erasure code of a new region; see datadir.DevicesConfig.Coding
 	Region         string   // the region that the server reports
 	RegionListen   string   // host:port for the calls of a paired region; "" for none
@@ -156,7 +157,7 @@ type Config struct {
 
 	InlineLimit     int64         // larger objects are written to the devices
 	MemoryLimit     int64         // soft limit of the Go heap in bytes, or AutoMemoryLimit; 0 means none
-	CacheSize       int64         // for the metadata store's block cache and memtables
+	CacheSize       int64         // for the metadata store's block cache and memtables, or AutoMemoryLimit
 	ShutdownTimeout time.Duration // how long running requests may take when the server stops
 
 	DeleteGrace time.Duration // how long the blobs of deleted objects stay for requests that still read them
@@ -167,9 +168,11 @@ type Config struct {
 	DeviceTimeout time.Duration // how long a device may be unreachable or broken before its replicas are created again
 	DiskTimeout   time.Duration // timeout for one I/O call to a device's disk
 	ScrubInterval time.Duration // from the end of a device's scrub to the beginning of the next
-	ScrubRate     int64         // bytes per second and device; 0 means no limit
-	RepairRate    int64         // bytes per second; 0 means no limit
-	RepairShare   int           // percent of time that this node spends on repair while it serves clients
+	// ScrubIntervalGiven is set if the operator has chosen ScrubInterval. Otherwise large devices get a longer one.
+	ScrubIntervalGiven bool
+	ScrubRate          int64 // bytes per second and device; 0 means no limit
+	RepairRate         int64 // bytes per second; 0 means no limit
+	RepairShare        int   // percent of time that this node spends on repair while it serves clients
 
 	DefaultOwnership  string // for new buckets: BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter
 	BlockPublicAccess bool   // default for new buckets
@@ -216,7 +219,7 @@ func Default() Config {
 		AccessLog:         "errors",
 		InlineLimit:       maxInlineLimit,
 		MemoryLimit:       AutoMemoryLimit,
-		CacheSize:         96 << 20,
+		CacheSize:         AutoMemoryLimit,
 		ShutdownTimeout:   20 * time.Second,
 		DeleteGrace:       10 * time.Minute,
 		JournalInterval:   15 * time.Second,
@@ -297,6 +300,10 @@ func (c *Config) Validate() error {
 	} else if coding.On && c.Replicas == 1 {
 		return errors.New("erasure-code: small objects and writes during a failure need --replicas 2 or more")
 	}
+	// With more partitions, the ring of a large cluster would not fit into one row of the metadata store.
+	if n := c.Partitions; n != 0 && (n < 256 || n > 65536 || n&(n-1) != 0) {
+		return fmt.Errorf("partitions: %d is not a power of two from 256 to 65536", n)
+	}
 	if c.Replicas < 0 || c.Replicas > 16 {
 		return fmt.Errorf("replicas: %d is outside 0 (automatic) to 16", c.Replicas)
 	}
@@ -358,7 +365,7 @@ func (c *Config) Validate() error {
 	if c.AuditInterval <= 0 {
 		return fmt.Errorf("audit-interval: %v is not positive", c.AuditInterval)
 	}
-	if c.CacheSize < 1<<20 {
+	if c.CacheSize < 1<<20 && c.CacheSize != AutoMemoryLimit {
 		return fmt.Errorf("cache-size: %d bytes is below 1MiB", c.CacheSize)
 	}
 	if c.ShutdownTimeout <= 0 {

@@ -107,6 +107,10 @@ func Settings() []Setting {
 		{Name: "index-password", Usage: "password for the --index-store database, instead of a password file",
 			NoFlag: true, Secret: true,
 			field: func(c *Config) any { return &c.IndexPassword }},
+		{Name: "partitions",
+			Usage: "`number` of partitions in a new region's ring: a power of two from 256 to 65536; 0 means 4096",
+			Page:  "disks.md#partitions",
+			field: func(c *Config) any { return &c.Partitions }},
 		{Name: "erasure-code",
 			Usage: "erasure `code` for large objects in a new region: auto, off, or DATA+PARITY; defaults to auto, " +
 				"or off with --replicas",
@@ -355,8 +359,9 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.Pprof }},
 		{Name: "memory-limit", Usage: "soft limit on the heap `size`; auto is a quarter of the memory; 0 for no limit",
 			field: func(c *Config) any { return (*memoryLimit)(&c.MemoryLimit) }},
-		{Name: "cache-size", Usage: "`size` of the metadata store's block cache",
-			field: func(c *Config) any { return (*size)(&c.CacheSize) }},
+		{Name: "cache-size", Usage: "`size` of the metadata store's block cache; auto grows from 96MiB with the " +
+			"number of records, up to half of --memory-limit",
+			field: func(c *Config) any { return (*memoryLimit)(&c.CacheSize) }},
 		{Name: "inline-limit",
 			Usage: "maximum `size` of objects stored inline in the metadata store, and so on every node; " +
 				"0 disables inlining; at most 16KiB; defaults to 512 with --index-store",
@@ -378,7 +383,8 @@ func Settings() []Setting {
 			Usage: "`time` after which an unreachable device's replicas are rebuilt on other devices",
 			field: func(c *Config) any { return &c.DeviceTimeout }},
 		{Name: "scrub-interval",
-			Usage: "`time` between scrubs of a device; the orphan scan runs twice as often",
+			Usage: "`time` between scrubs of a device; the orphan scan runs twice as often; unless it is set, " +
+				"devices with more than 500 GB get a day for each 500 GB, up to 30 days",
 			Page:  "disks.md#scrubs-rebuilds-and-orphan-scans",
 			field: func(c *Config) any { return &c.ScrubInterval }},
 		{Name: "scrub-rate", Usage: "maximum scrub read rate for each device, as a `size` per second; 0 for no limit",

@@ -36,6 +36,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
@@ -66,8 +67,10 @@ type pebbleStore struct {
 	mark   *pebbledb.MarkedFS // used by the guard
 	shards []*shard
 	rows   *rowCache
+	cache  *pebbledb.Cache
 
-	compactions *pebbledb.Scheduler
+	compactions  *pebbledb.Scheduler
+	tableOptions sstable.WriterOptions // for the tables of an Import
 
 	gate     gate          // counts running operations and open views
 	closed   chan struct{} // closed when Close begins
@@ -149,7 +152,10 @@ func (st *pebbleStore) open() error {
 	if st.db, err = pebble.Open(cfg.Dir, opts); err != nil {
 		return err
 	}
-	st.compactions.Start()
+	st.cache = cache
+	st.compactions.Start(st.db, cache)
+	opts.EnsureDefaults()
+	st.tableOptions = opts.MakeWriterOptions(0, st.db.TableFormat())
 	if err := st.mark.Opened(); err != nil {
 		return err
 	}
