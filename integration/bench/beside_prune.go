@@ -31,8 +31,8 @@ func pruneCall(n int) tenant.Call {
 		With("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
 }
 
-// runBesidePrune measures small PUTs while tenant A floods another bucket with DeleteObjects: first those of A alone, and
-// then those of A and of tenant B together. It returns an error if the goal is missed.
+// runBesidePrune measures small PUTs while tenant A floods another bucket with DeleteObjects: first those of A alone,
+// and then those of A and of tenant B together. It returns an error if the goal is missed.
 func runBesidePrune(ctx context.Context, c config, opts harness.Options) error {
 	opts.Args = append(opts.Args, "--hypervisor", "test")
 	s, err := harness.New(opts)

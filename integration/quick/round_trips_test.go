@@ -91,7 +91,8 @@ func TestPutNeedsTwoRoundTripsThroughAFollower(t *testing.T) {
 			}
 			t.Logf("node %d: %v round trips", n, trips)
 			// Every 150 ms, one request of any kind also waits for a new lease on the control shard.
-			if slices.Sort(trips); trips[len(trips)/2] > 2 {
+			slices.Sort(trips)
+			if trips[len(trips)/2] > 2 {
 				t.Errorf("PUTs through node %d took %v round trips, want a median of at most 2", n, trips)
 			}
 		}

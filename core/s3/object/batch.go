@@ -141,7 +141,8 @@ func (r *batchRun) commitTogether(ctx context.Context, changes []*keyChange) err
 	if errors.Is(err, kv.ErrUnknownOutcome) && ctx.Err() == nil {
 		// The commit is atomic, so one of its new versions proves all of it.
 		if i := slices.IndexFunc(txs, func(tx keyTx) bool { return !tx.newVersion.IsZero() }); i >= 0 {
-			if txs[i].ctx = ctx; txs[i].committed() {
+			txs[i].ctx = ctx
+			if txs[i].committed() {
 				return nil
 			}
 		}

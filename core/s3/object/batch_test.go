@@ -40,7 +40,8 @@ func (s *interceptedStore) Commit(ctx context.Context, shard kv.Shard, b *kv.Bat
 		s.before = nil
 		err := before(b)
 		s.commits.Store(counted)
-		if s.before = before; err != nil {
+		s.before = before
+		if err != nil {
 			return kv.Result{}, err
 		}
 	}
@@ -231,7 +232,9 @@ func TestBatchWithAnUnknownOutcomeReportsOnlyWhatHappened(t *testing.T) {
 		for _, d := range s.DeleteMany(ctx, alice, "bkt", []object.DeleteInput{{Key: "a"}, {Key: "b"}, {Key: "a"}}) {
 			if d.Err == nil {
 				created++
-			} else if failed++; errs.KindOf(d.Err) != errs.Unavailable {
+			} else if errs.KindOf(d.Err) == errs.Unavailable {
+				failed++
+			} else {
 				t.Fatalf("got %v, want success or an error of kind Unavailable", d.Err)
 			}
 		}
@@ -305,7 +308,8 @@ func TestRacingBatchesKeepTheCountersExact(t *testing.T) {
 	})
 	var want object.Usage
 	for _, v := range w.versionsOf("bkt") {
-		if want.Versions++; !strings.Contains(v, "marker") {
+		want.Versions++
+		if !strings.Contains(v, "marker") {
 			want.Objects, want.Bytes = want.Objects+1, want.Bytes+100
 		}
 	}

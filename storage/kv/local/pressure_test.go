@@ -40,7 +40,8 @@ func TestFloodOfObjectWritesDoesNotStallTheControlShard(t *testing.T) {
 				var b kv.Batch
 				b.Put([]byte("k"), make([]byte, size))
 				synctest.Wait() // for the store to measure the pressure
-				if position++; method == "Apply" {
+				position++
+				if method == "Apply" {
 					_, err = st.Apply(ctx, shard, &b, position)
 				} else {
 					_, err = st.Commit(ctx, shard, &b)

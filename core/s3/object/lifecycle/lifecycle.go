@@ -1,5 +1,5 @@
-// Package lifecycle is the worker that applies the lifecycle rules of buckets. A pass over a bucket reads the rows that its
-// rules concern in chunks, each from a new snapshot, and hands the versions and uploads that are due to [Objects].
+// Package lifecycle is the worker that applies the lifecycle rules of buckets. A pass over a bucket reads the rows that
+// its rules concern in chunks, each from a new snapshot, and hands the versions and uploads that are due to [Objects].
 //
 // It guarantees that every bucket with rules gets a pass after each midnight and after each change of its rules, that a
 // pass needs memory for one chunk only, that it continues after a restart, and that it leaves two thirds of the time to
