@@ -72,7 +72,7 @@ func (s *Server) regionalResources(ctx context.Context, account string, found fu
 	all, err := s.accounts.quotas.Status(ctx, account, s.declared.Quotas)
 	var counts []string
 	for _, q := range all {
-		surveyed := slices.Contains([]string{"objects", "secrets", "volumes"}, q.Name.String())
+		surveyed := slices.Contains([]string{"buckets", "objects", "secrets", "volumes"}, q.Name.String())
 		if q.Used > 0 && q.Name.Unit() == quota.UnitCount && !surveyed {
 			counts = append(counts, fmt.Sprint(q.Name, " ", q.Used))
 		}
