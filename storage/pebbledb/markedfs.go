@@ -125,7 +125,8 @@ func (c *checker) readVersion(name string) (*Version, error) {
 		return nil, err
 	}
 	p, err := c.read(name)
-	if number, _, _ := fileNumber(name); m != nil {
+	number, _, _ := fileNumber(name)
+	if m != nil {
 		if known := findMark(m.Manifests, number); known != nil && !known.matches(p) {
 			if p, err = c.read(name + copySuffix); !known.matches(p) {
 				return nil, c.damage(name, -1, "neither it nor its copy verifies")

@@ -122,12 +122,12 @@ func (g *Guard) createForRewrite(name string) (vfs.File, error) {
 // CollectGarbage rewrites the blob files of db without nearly all values that no table refers to. It gives up without
 // an error when that makes no progress.
 func (g *Guard) CollectGarbage(ctx context.Context, db *pebble.DB) error {
-	const poll, patience = 20 * time.Millisecond, 10 * time.Second
+	const poll, timeout = 20 * time.Millisecond, 10 * time.Second
 	g.rewrites.thorough.Add(1)
 	defer g.rewrites.thorough.Add(-1)
 	g.lookForRewrites(db)
 	least, since := uint64(math.MaxUint64), time.Now()
-	for time.Since(since) < patience {
+	for time.Since(since) < timeout {
 		m := db.Metrics().BlobFiles
 		garbage := m.ValueSize - m.ReferencedValueSize
 		if float64(garbage) <= g.rewrites.garbageRatio()*float64(m.ValueSize) {

@@ -48,7 +48,8 @@ func putLarge(t *testing.T, st *local.Store) map[string]string {
 func deleteMost(t *testing.T, st *local.Store, rows map[string]string) {
 	b := new(kv.Batch)
 	for i := range len(rows) {
-		if k := fmt.Sprintf("%03d", i); i%4 != 0 {
+		if i%4 != 0 {
+			k := fmt.Sprintf("%03d", i)
 			b.Delete([]byte(k))
 			delete(rows, k)
 		}

@@ -30,7 +30,7 @@ func (st *pebbleStore) Verify(ctx context.Context) (files, damaged int, err erro
 			return files, damaged, fmt.Errorf("local: verify: %w", err)
 		}
 		files++
-		if d == nil || st.compactedAway(name) {
+		if d == nil || st.obsolete(name) {
 			continue
 		}
 		damaged++
@@ -60,8 +60,8 @@ func (st *pebbleStore) verifyFile(ctx context.Context, name string) (*pebbledb.D
 	return &pebbledb.DamageError{Path: path, Offset: -1, Reason: firstLine(err)}, nil
 }
 
-// compactedAway reports whether a file is no longer a part of the store.
-func (st *pebbleStore) compactedAway(name string) bool {
+// obsolete reports whether a file is no longer a part of the store.
+func (st *pebbleStore) obsolete(name string) bool {
 	names, err := st.mark.Files()
 	return err == nil && !slices.Contains(names, name)
 }

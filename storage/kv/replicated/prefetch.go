@@ -62,7 +62,8 @@ func (g *group) readAll(keys [][]byte) {
 			start := time.Now()
 			_, _ = g.st.cfg.State.Get(g.st.lifetime, g.shard, keys[i]) // applying the entry meets any error again
 			if time.Since(start) > slowRead {
-				if fast = -1; started.Add(1) < prefetchReaders {
+				fast = -1
+				if started.Add(1) < prefetchReaders {
 					readers.Go(read)
 				}
 			}
