@@ -175,6 +175,7 @@ func TestFailedFlushesLeaveNoBlobFiles(t *testing.T) {
 				put(t, st, fmt.Sprint(i), rows[fmt.Sprint(i)])
 			}
 			time.Sleep(time.Minute)
+			synctest.Wait() // an attempt may have ended at this very moment
 			if names, _ := blobFiles(t, disk); len(names) > 1 || st.Size(0, nil, nil) > 0 {
 				t.Errorf("flushes have failed for a minute, and have left %v, and %d bytes of rows in files", names,
 					st.Size(0, nil, nil))
