@@ -79,21 +79,18 @@ func TestPutNeedsTwoRoundTripsThroughAFollower(t *testing.T) {
 			// The first calls renew the node's lease on the control shard, and end the other nodes' read leases.
 			c.must(s3("PUT", "/files/first", ""))
 			c.must(s3("PUT", "/files/second", ""))
-			var trips []int
+			var creations, overwrites []int
 			for i := range 5 {
 				path := fmt.Sprint("/files/", n, "-", i)
-				for _, call := range []tenant.Call{
-					s3("PUT", path, "new").With("If-None-Match", "*"), s3("PUT", path, "overwritten"),
-				} {
-					got, _ := c.roundTrips(call)
-					trips = append(trips, got)
-				}
+				created, _ := c.roundTrips(s3("PUT", path, "new").With("If-None-Match", "*"))
+				overwritten, _ := c.roundTrips(s3("PUT", path, "overwritten"))
+				creations, overwrites = append(creations, created), append(overwrites, overwritten)
 			}
-			t.Logf("node %d: %v round trips", n, trips)
-			// Every 150 ms, one request of any kind also waits for a new lease on the control shard.
-			slices.Sort(trips)
-			if trips[len(trips)/2] > 2 {
-				t.Errorf("PUTs through node %d took %v round trips, want a median of at most 2", n, trips)
+			// Every 150 ms, one request of any kind also waits for a new lease on the control shard. So the fastest
+			// call shows what a PUT itself needs.
+			if max(slices.Min(creations), slices.Min(overwrites)) > 2 {
+				t.Errorf("through node %d, new keys took %v round trips and overwrites %v, want 2", n, creations,
+					overwrites)
 			}
 		}
 	})
