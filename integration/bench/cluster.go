@@ -71,8 +71,8 @@ func (t *target) kill() {
 	}
 }
 
-// minioCerts writes a certificate and its authority where MinIO finds them, and returns the authority's file. MinIO then
-// uses TLS for clients and between nodes.
+// minioCerts writes a certificate and its authority where MinIO finds them, and returns the authority's file. MinIO
+// then uses TLS for clients and between nodes.
 func minioCerts(home, nodeIP string) (string, error) {
 	dir := filepath.Join(home, ".minio", "certs")
 	if err := os.MkdirAll(filepath.Join(dir, "CAs"), 0o700); err != nil {

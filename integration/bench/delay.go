@@ -14,8 +14,8 @@ import (
 // delayPackets gives all traffic to a local address a round-trip time, until the process exits. It changes the routing
 // rules, so it refuses to run outside a network namespace that has only the loopback interface.
 //
-// The packets are routed into a TUN device, and written back after half the round-trip time. Unlike netem, that needs no
-// kernel module, and unlike a proxy, it works for any server and keeps TCP's own behavior.
+// The packets are routed into a TUN device, and written back after half the round-trip time. Unlike netem, that needs
+// no kernel module, and unlike a proxy, it works for any server and keeps TCP's own behavior.
 func delayPackets(address string, roundTrip time.Duration) error {
 	const device, mtu, packetsInFlight = "delay", 65000, 1 << 14
 	if links, err := exec.Command("ip", "-o", "link", "show", "up").Output(); err != nil {

@@ -83,7 +83,8 @@ func runFillAndPrune(ctx context.Context, c config, server *harness.Server) erro
 			return err
 		}
 		fmt.Printf("| %d | %.0f | %.1f ms | %.0f µs | %.0f MiB | %d bytes | %.0f MiB |\n", (step+1)*perStep, s.rate(),
-			s.P99.Seconds()*1e3, s.cpuPer1000()*1e3, mibs(s.PeakRSS), (e.writtenBytes()-before)/int64(perStep), mibs(full))
+			s.P99.Seconds()*1e3, s.cpuPer1000()*1e3, mibs(s.PeakRSS), (e.writtenBytes()-before)/int64(perStep),
+			mibs(full))
 	}
 	total := steps * perStep
 	s, err := drive(ctx, e.target, e.workers(4, func(c *client, seq int) (int64, error) {

@@ -96,8 +96,8 @@ func (m *operatorModel) deployService() {
 	}
 }
 
-// replicateBuckets turns on bucket replication, which a cut turns off. A cut keeps all buckets, so a bucket that only one
-// region has deleted may then return to that region.
+// replicateBuckets turns on bucket replication, which a cut turns off. A cut keeps all buckets, so a bucket that only
+// one region has deleted may then return to that region.
 func (m *operatorModel) replicateBuckets() {
 	for _, s := range m.sites {
 		maps.DeleteFunc(s.service.buckets, func(_ string, exists bool) bool { return !exists })
@@ -151,7 +151,8 @@ func (m *operatorModel) checkService(s *site) {
 	for _, setting := range m.service.settings {
 		value := testutil.MustGet(strconv.Atoi(m.must(s, setting.read).Text(setting.member)))(m.t)
 		if value < known.values[setting.name] {
-			m.t.Fatalf("the %s in %s is %d, want at least %d", setting.name, s.Region, value, known.values[setting.name])
+			m.t.Fatalf("the %s in %s is %d, want at least %d", setting.name, s.Region, value,
+				known.values[setting.name])
 		}
 		known.values[setting.name] = value
 	}
@@ -185,7 +186,8 @@ func (m *operatorModel) checkServiceConverged() {
 	}
 	a, b := m.sites[0].service, m.sites[1].service
 	exist := func(s serviceState) []string {
-		return slices.DeleteFunc(slices.Sorted(maps.Keys(s.buckets)), func(name string) bool { return !s.buckets[name] })
+		names := slices.Sorted(maps.Keys(s.buckets))
+		return slices.DeleteFunc(names, func(name string) bool { return !s.buckets[name] })
 	}
 	if !maps.Equal(a.values, b.values) || !maps.Equal(a.ciphertexts, b.ciphertexts) ||
 		!slices.Equal(exist(a), exist(b)) {

@@ -19,8 +19,8 @@ import (
 )
 
 // Merge applies the peer's settings of a bucket. They can do no more than the account's root could by requests: Object
-// Lock and the versioning that it needs stay enabled, lifecycle rules skip locked versions, and no policy keeps the root
-// from reading them.
+// Lock and the versioning that it needs stay enabled, lifecycle rules skip locked versions, and no policy keeps the
+// root from reading them.
 func (s bucketReplicas) Merge(ctx context.Context, account, name string, from region.Copy, create bool) error {
 	return failed("object.MergeBucket", name, s.merge(ctx, account, name, from, create))
 }
