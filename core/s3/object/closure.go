@@ -88,7 +88,6 @@ func (s *Service) survey(ctx context.Context, account string, to *closure.Invent
 	if err != nil {
 		return err
 	}
-	to.Add("buckets", int64(len(names)))
 	for _, name := range names {
 		b, err := s.catalog.loadBucket(ctx, name)
 		if err == nil && b.Lock.Enabled {
