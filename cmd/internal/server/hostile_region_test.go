@@ -161,7 +161,7 @@ func TestHostileRegionCannotDestroyOrHideLockedData(t *testing.T) {
 		h.tamper("s3", "files", document{
 			"Changed": map[int]region.Stamp{lock + 1: region.Stamp(0).Next()}, "Encryption": encryption,
 		})
-		want(s3("GET", "/files?encryption", ""), ">AES256<")
+		c.wantError(s3("GET", "/files?encryption", ""), 404, "ServerSideEncryptionConfigurationNotFoundError")
 		// An object is refused while the settings differ.
 		_, err := h.call("s3/offer", document{"Step": "put", "Bucket": "files", "Automatic": true, "Settings": "newer"})
 		if !strings.Contains(fmt.Sprint(err), "current settings") {
